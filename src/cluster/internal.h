@@ -183,7 +183,7 @@ struct cluster {
 	enum cluster_state state; /* moved only by lifecycle.c */
 	int64_t state_since_us;
 	bool sync_known;     /* SYNCING: sync_index was learnt from a confirmation */
-	bool was_confirmed;  /* SYNCING: confirmed since it began */
+	bool starting;       /* SYNCING: for the first time */
 	uint64_t sync_index; /* caught up when this is applied */
 	bool served;         /* since the process started */
 	int64_t majority_us; /* DEGRADED: the verdict is known then; -1: told, or none is due */

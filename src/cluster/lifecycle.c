@@ -45,10 +45,10 @@ static void move(struct cluster *c, enum cluster_state next, const char *why)
 	action->reachable = view_reachable(c, c->raft);
 	action->needed = view_needed(c, c->raft);
 	action->text = outbox_text(&c->out, why);
+	c->starting = c->state == CLUSTER_FORMING;
 	c->state = next;
 	c->state_since_us = c->now_us;
 	c->sync_known = false;
-	c->was_confirmed = false;
 	c->majority_us = next == CLUSTER_DEGRADED ? verdict_us(c) : -1;
 	c->served |= next == CLUSTER_SERVING || next == CLUSTER_DEGRADED;
 }
@@ -101,15 +101,13 @@ static enum cluster_state from_forming(struct cluster *c)
 	return ready ? CLUSTER_SYNCING : CLUSTER_FORMING;
 }
 
+/* The first confirmation counts from a heartbeat that left before the log was opened, and may be
+ * over before the second comes: that is a slow start, and no cut. */
 static enum cluster_state from_syncing(struct cluster *c)
 {
-	if (confirmed(c)) {
-		c->was_confirmed = true;
+	if (confirmed(c))
 		return in_sync(c) ? serving_or_degraded(c) : CLUSTER_SYNCING;
-	}
-	if (c->was_confirmed || c->now_us >= patience_end_us(c))
-		return CLUSTER_FENCED;
-	return CLUSTER_SYNCING;
+	return c->starting && c->now_us < patience_end_us(c) ? CLUSTER_SYNCING : CLUSTER_FENCED;
 }
 
 static enum cluster_state from_serving(struct cluster *c)

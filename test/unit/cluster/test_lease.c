@@ -283,6 +283,26 @@ TEST(the_only_voter_needs_nobody)
 	room_close(&r);
 }
 
+TEST(a_first_confirmation_that_is_short_fences_nobody_who_starts)
+{
+	struct one_room r;
+	struct wire_heartbeat heartbeat;
+
+	room_open(&r, 3, 3, false);
+	heartbeat = room_heartbeat(&r, 'b');
+	heartbeat.commit = 500;
+	heartbeat.lease_left_us = 200000;
+	r.now_us += 190000; /* its disk took so long to open the log */
+	room_say(&r, 'b', 1, &heartbeat);
+	r.now_us += 15000;
+	room_tick(&r);
+	assert_int_equal(cluster_state(r.c), CLUSTER_SYNCING);
+	r.now_us = ROOM_START_US + 800000; /* as long as it waits for a first one */
+	room_tick(&r);
+	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
+	room_close(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -300,6 +320,7 @@ int main(void)
 	    cmocka_unit_test(a_verdict_ends_with_the_leader_that_gave_it),
 	    cmocka_unit_test(a_follower_with_a_stricter_quorum_also_needs_that_many_in_sight),
 	    cmocka_unit_test(the_only_voter_needs_nobody),
+	    cmocka_unit_test(a_first_confirmation_that_is_short_fences_nobody_who_starts),
 	};
 
 	return RUN_TESTS(tests);
