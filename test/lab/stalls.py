@@ -11,7 +11,8 @@ so. When long stalls broke it each time, it cannot be told on this machine, and 
 What must hold on any machine is asserted and never told again.
 
 A stall is a thread, one on each processor, that sleeps for a moment and wakes late (busy or stolen
-processors, a paused machine), or a child of ours (a node, the wire) that waited for a processor.
+processors, a paused machine), or a child of ours (a node, the wire) that waited for a processor,
+or in its loop for the disk, as a node does for its vote and when it joins.
 
     stalls.py PID        what watches, a process of its own: prints the seconds of each stall
 """
@@ -30,7 +31,7 @@ ATTEMPTS = 5
 NAP_S = 0.01
 STALL_S = 0.04  # a fifth of an election timeout
 LONG_S = 0.15  # no wonder that somebody was fenced
-CHILDREN_S = 0.25
+CHILDREN_S = 0.1
 CALM_S = 2
 CALM_MAX_S = 20
 
@@ -67,6 +68,14 @@ def waited(pid):
         return None
 
 
+def waits_for_disk(pid):
+    try:
+        with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
+            return file.read().rpartition(")")[2].split()[0] == "D"
+    except (OSError, IndexError):
+        return False
+
+
 def stolen():
     """Seconds that a hypervisor took from all processors so far."""
     try:
@@ -87,7 +96,7 @@ def watch_processor(cpu):
 
 
 def watch_children(parent):
-    before, looked = {}, 0.0
+    before, blocked, looked = {}, {}, 0.0
     while True:
         time.sleep(NAP_S)
         if time.monotonic() - looked > CHILDREN_S:
@@ -98,6 +107,10 @@ def watch_children(parent):
             if None not in (now, then) and now - then > STALL_S:
                 print(now - then, flush=True)
             before[pid] = now
+            if waits_for_disk(pid):
+                blocked.setdefault(pid, time.monotonic())
+            elif pid in blocked and (span := time.monotonic() - blocked.pop(pid)) > STALL_S:
+                print(span, flush=True)
 
 
 def watch(parent):
