@@ -4,14 +4,23 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 #include <uv.h>
+
+/* Wakes a loop from another thread. With uv_async_t of libuv 1.44 the woken thread spins until the
+ * other one has left its call, which it cannot when the two share a processor. */
+struct waker {
+	uv_poll_t poll;
+	int fd; /* an eventfd */
+};
 
 struct thread {
 	struct thread_ops ops;
 	pthread_t id;
 	uv_loop_t loop;
-	uv_async_t wake;   /* on its loop: there are letters, or it shall end */
-	uv_async_t back;   /* on the other one */
+	struct waker wake; /* on its loop: there are letters, or it shall end */
+	struct waker back; /* on the other one */
 	uv_timer_t timer;  /* ticks */
 	struct mailbox in; /* to the thread */
 	struct mailbox out;
@@ -19,6 +28,29 @@ struct thread {
 	struct letter *heard; /* ... and from it */
 	atomic_bool ending;
 };
+
+static bool waker_init(struct waker *w, uv_loop_t *loop, struct thread *t, uv_poll_cb cb)
+{
+	w->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	if (w->fd < 0 || uv_poll_init(loop, &w->poll, w->fd) != 0)
+		return false;
+	w->poll.data = t;
+	(void)uv_poll_start(&w->poll, UV_READABLE, cb); /* fails for wrong arguments only */
+	return true;
+}
+
+static void waker_wake(const struct waker *w)
+{
+	(void)eventfd_write(w->fd, 1);
+}
+
+/* Before looking for letters: who sends one later wakes again. */
+static void waker_reset(const struct waker *w)
+{
+	eventfd_t times;
+
+	(void)eventfd_read(w->fd, &times);
+}
 
 static void on_tick(uv_timer_t *timer)
 {
@@ -41,30 +73,38 @@ static bool pass_on(struct mailbox *m, struct letter **rest,
 	return old || *rest != NULL;
 }
 
-static void on_wake(uv_async_t *wake)
+static void on_wake(uv_poll_t *poll, int status, int events)
 {
-	struct thread *t = wake->data;
-	const bool ending = atomic_load(&t->ending); /* and nothing was sent since */
-	bool more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
+	struct thread *t = poll->data;
+	bool ending;
+	bool more;
 
+	(void)status;
+	(void)events;
+	waker_reset(&t->wake);
+	ending = atomic_load(&t->ending); /* and nothing was sent since */
+	more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
 	if (!ending) {
 		if (more)
-			(void)uv_async_send(wake);
+			waker_wake(&t->wake);
 		return;
 	}
 	while (more)
 		more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
 	t->ops.close(t->ops.arg);
-	uv_close((uv_handle_t *)&t->wake, NULL);
+	uv_close((uv_handle_t *)&t->wake.poll, NULL);
 	uv_close((uv_handle_t *)&t->timer, NULL);
 }
 
-static void on_back(uv_async_t *back)
+static void on_back(uv_poll_t *poll, int status, int events)
 {
-	struct thread *t = back->data;
+	struct thread *t = poll->data;
 
+	(void)status;
+	(void)events;
+	waker_reset(&t->back);
 	if (pass_on(&t->out, &t->heard, t->ops.hear, t->ops.arg))
-		(void)uv_async_send(back);
+		waker_wake(&t->back);
 }
 
 static void *run(void *arg)
@@ -85,9 +125,18 @@ static void drop(struct letter *l)
 	}
 }
 
+static void thread_free(struct thread *t)
+{
+	if (t->wake.fd >= 0)
+		(void)close(t->wake.fd);
+	if (t->back.fd >= 0)
+		(void)close(t->back.fd);
+	free(t);
+}
+
 static void on_closed(uv_handle_t *back)
 {
-	free(back->data);
+	thread_free(back->data);
 }
 
 static void close_loop(struct thread *t)
@@ -101,7 +150,7 @@ static void close_loop(struct thread *t)
 /* Its own handles, on a loop that does not run yet or not any more. */
 static void close_handles(struct thread *t)
 {
-	uv_close((uv_handle_t *)&t->wake, NULL);
+	uv_close((uv_handle_t *)&t->wake.poll, NULL);
 	uv_close((uv_handle_t *)&t->timer, NULL);
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
 	close_loop(t);
@@ -115,23 +164,22 @@ enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, s
 	if (t == NULL)
 		return st;
 	t->ops = *ops;
+	t->wake.fd = t->back.fd = -1;
 	mailbox_init(&t->in);
 	mailbox_init(&t->out);
 	if (uv_loop_init(&t->loop) != 0)
 		goto err_thread;
-	if (uv_async_init(&t->loop, &t->wake, on_wake) != 0)
+	if (!waker_init(&t->wake, &t->loop, t, on_wake))
 		goto err_loop;
 	(void)uv_timer_init(&t->loop, &t->timer); /* these two do not fail */
 	(void)uv_timer_start(&t->timer, on_tick, THREAD_TICK_MS, THREAD_TICK_MS);
-	t->wake.data = t;
 	t->timer.data = t;
 	st = t->ops.open(t->ops.arg, &t->loop);
 	if (st != ST_OK)
 		goto err_handles;
 	st = ST_NOMEM;
-	if (uv_async_init(loop, &t->back, on_back) != 0)
+	if (!waker_init(&t->back, loop, t, on_back))
 		goto err_open;
-	t->back.data = t;
 	*ret = t;
 	if (pthread_create(&t->id, NULL, run, t) != 0)
 		goto err_back;
@@ -140,7 +188,7 @@ err_back:
 	*ret = NULL;
 	t->ops.close(t->ops.arg);
 	close_handles(t);
-	uv_close((uv_handle_t *)&t->back, on_closed); /* frees it */
+	uv_close((uv_handle_t *)&t->back.poll, on_closed); /* frees it */
 	return st;
 err_open:
 	t->ops.close(t->ops.arg);
@@ -150,20 +198,20 @@ err_handles:
 err_loop:
 	close_loop(t);
 err_thread:
-	free(t);
+	thread_free(t);
 	return st;
 }
 
 void thread_send_to(struct thread *t, struct letter *l)
 {
 	if (mailbox_put(&t->in, l))
-		(void)uv_async_send(&t->wake);
+		waker_wake(&t->wake);
 }
 
 void thread_send_from(struct thread *t, struct letter *l)
 {
 	if (mailbox_put(&t->out, l))
-		(void)uv_async_send(&t->back);
+		waker_wake(&t->back);
 }
 
 void thread_end(struct thread *t)
@@ -171,12 +219,12 @@ void thread_end(struct thread *t)
 	if (t == NULL)
 		return;
 	atomic_store(&t->ending, true);
-	(void)uv_async_send(&t->wake);
+	waker_wake(&t->wake);
 	(void)pthread_join(t->id, NULL);
 	close_loop(t);
 	drop(mailbox_take(&t->in));
 	drop(mailbox_take(&t->out));
 	drop(t->heard);
 	t->heard = NULL;
-	uv_close((uv_handle_t *)&t->back, on_closed);
+	uv_close((uv_handle_t *)&t->back.poll, on_closed);
 }
