@@ -10,6 +10,7 @@ Writes the results as JSON, and the tables as Markdown.
 """
 
 import argparse
+import itertools
 import json
 import os
 import re
@@ -111,20 +112,41 @@ def sessions(options, program):
     return rows
 
 
-def direct(calls):
-    """Microseconds of a call to the server alone."""
-    command = stdio_server()
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
-        def ask(number, method, params):
-            server.stdin.write(json.dumps({"jsonrpc": "2.0", "id": number, "method": method, "params": params}).encode() + b"\n")
-            server.stdin.flush()
+def direct(seconds):
+    """Microseconds of calls to the server alone, which is as warm as behind a gateway."""
+    with subprocess.Popen(stdio_server(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+        numbers = itertools.count()
+
+        def ask(method, params):
+            line = json.dumps({"jsonrpc": "2.0", "id": next(numbers), "method": method, "params": params}).encode() + b"\n"
             since = time.perf_counter()
+            os.write(server.stdin.fileno(), line)
             server.stdout.readline()
             return (time.perf_counter() - since) * 1e6
-        ask(0, "initialize", {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "bench", "version": "1"}})
-        times = [ask(number, "tools/call", {"name": "echo", "arguments": {"message": "hello"}}) for number in range(1, calls)]
+
+        def calls(span):
+            end, spent = time.monotonic() + span, []
+            while time.monotonic() < end:
+                spent.append(ask("tools/call", {"name": "echo", "arguments": {"message": "hello"}}))
+            return sorted(spent)
+        ask("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "bench", "version": "1"}})
+        calls(STARTS_S)
+        spent = calls(seconds)
         server.stdin.close()
-    return sorted(times[FIRST:])
+    return {"p50_us": spent[len(spent) // 2], "p99_us": spent[len(spent) * 99 // 100]}
+
+
+def ways_into(system):
+    """Name and connections of each measurement. A read takes another way at a node that does not lead."""
+    if isinstance(system, Gateway):
+        leader = system.lab.leader()
+        for name, node in (("the leader", leader), ("a follower", system.lab.others(leader)[0])):
+            system.asked = [node]
+            yield f"{system.name}, at {name}", 1
+        system.asked = system.lab.nodes
+    else:
+        yield system.name, 1
+    yield system.name, 16
 
 
 def gateway(options, program):
@@ -132,16 +154,14 @@ def gateway(options, program):
     runs = []
     alone = []
     for number in range(options.rounds):
-        alone.append(direct(2 * FIRST))
+        alone.append(direct(options.seconds))
         for kind in GATEWAYS:
             with (kind(build=options.build) if kind is Gateway else kind()) as system:
-                run(system, program, "call", 1, "--requests", str(FIRST), "--warm-up", "0")
-                for clients in (1, 16):
+                for name, clients in ways_into(system):
                     done = run(system, program, "call", clients, "--seconds", str(options.seconds), "--warm-up", str(STARTS_S))
-                    runs.append({**done, "system": kind.name, "round": number + 1})
-                    say(f"round {number + 1} {kind.name:18} {clients:3} clients {done['per_s']:9.0f}/s")
-    return {"runs": runs, "alone": {"p50_us": statistics.median(times[len(times) // 2] for times in alone),
-                                    "p99_us": statistics.median(times[len(times) * 99 // 100] for times in alone)}}
+                    runs.append({**done, "system": name, "round": number + 1})
+                    say(f"round {number + 1} {name:22} {clients:3} clients {done['per_s']:9.0f}/s")
+    return {"runs": runs, "alone": alone}
 
 
 def streams(options, program):
@@ -210,15 +230,15 @@ def sessions_lines(result):
 
 
 def gateway_lines(result):
-    lines = ["| one server on standard input and output | connections | a second | p50 ms | p99 ms |", "|---|---|---|---|---|",
-             f"| without a gateway | | | {result['alone']['p50_us'] / 1000:.2f} | {result['alone']['p99_us'] / 1000:.2f} |"]
-    for kind in GATEWAYS:
-        for clients in (1, 16):
-            runs = [one for one in result["runs"] if (one["system"], one["clients"]) == (kind.name, clients)]
-            pick = [statistics.median(values) for values in
-                    ([one["per_s"] for one in runs], [times(one)["p50_us"] / 1000 for one in runs],
-                     [times(one)["p99_us"] / 1000 for one in runs])]
-            lines.append(f"| {kind.name} | {clients} | {pick[0]:,.0f} | {pick[1]:.2f} | {pick[2]:.2f} |")
+    def latency(rounds):
+        return " | ".join(f"{statistics.median(one[point] for one in rounds) / 1000:.2f}" for point in ("p50_us", "p99_us"))
+    lines = ["| one server on standard input and output | connections | a second | p50 ms | p99 ms | the gateway's part of p50, each round |",
+             "|---|---|---|---|---|---|", f"| without a gateway | | | {latency(result['alone'])} | |"]
+    for clients, name in sorted({(one["clients"], one["system"]) for one in result["runs"]}):
+        runs = [one for one in result["runs"] if (one["system"], one["clients"]) == (name, clients)]
+        parts = [(times(one)["p50_us"] - alone["p50_us"]) / 1000 for one, alone in zip(runs, result["alone"]) if clients == 1]
+        lines.append(f"| {name} | {clients} | {statistics.median(one['per_s'] for one in runs):,.0f} | "
+                     f"{latency([times(one) for one in runs])} | {cell(parts, 2)} |")
     return lines + [""]
 
 

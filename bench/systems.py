@@ -216,9 +216,10 @@ class McpCluster(Erlmcp):
     def __init__(self, build=None, **settings):
         super().__init__(build=build, ERLMCP_MCP_OPEN="true", ERLMCP_MCP_OPERATOR="true",
                          ERLMCP_MCP_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
+        self.asked = self.lab.nodes
 
     def target(self, _workload=None):
-        return ",".join(self.lab.fabric.address(node.host) for node in self.lab.nodes), MCP_PORT
+        return ",".join(self.lab.fabric.address(node.host) for node in self.asked), MCP_PORT
 
 
 def node_program():
