@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "base/printable.h"
 #include "config/config.h"
 #include "config/limits.h"
+#include "disk/write_behind.h"
 
 enum {
 	TEXT_CUT = 512,     /* even with every byte escaped, a line stays below LOG_LINE_MAX */
@@ -31,8 +33,9 @@ struct log {
 	int64_t size; /* bytes in the file */
 	int64_t file_bytes;
 	unsigned files;
-	uint64_t dropped; /* lines lost since the last one that was written */
-	struct buf line;  /* the line being made; kept to spare allocations */
+	struct write_behind *behind;  /* its thread has fd and size; NULL: fd is no file */
+	atomic_uint_fast64_t dropped; /* lines lost since the last one that was written */
+	struct buf line;              /* the line being made; kept to spare allocations */
 	char node[NODE_NAME_MAX];
 	char path[CONFIG_PATH_MAX + 16]; /* of the file */
 };
@@ -127,10 +130,12 @@ static enum status open_dir(struct log *l, const char *dir, char *why, size_t wh
 	return ST_OK;
 }
 
+static void put_line(void *arg, const void *line, size_t len);
+
 enum status log_open(const struct log_config *config, struct log **ret, char *why, size_t why_cap)
 {
 	struct log *l = calloc(1, sizeof *l);
-	enum status st;
+	enum status st = ST_OK;
 
 	if (l == NULL) {
 		(void)snprintf(why, why_cap, "%s", status_text(ST_NOMEM));
@@ -143,14 +148,17 @@ enum status log_open(const struct log_config *config, struct log **ret, char *wh
 	l->files = config->files;
 	buf_init(&l->line, (size_t)LOG_LINE_MAX * 8);
 	(void)snprintf(l->node, sizeof l->node, "%s", config->node == NULL ? "" : config->node);
-	if (config->dir == NULL) {
+	if (config->dir == NULL)
 		open_stdout(l);
-	} else {
+	else
 		st = open_dir(l, config->dir, why, why_cap);
-		if (st != ST_OK) {
-			log_close(l);
-			return st;
-		}
+	if (st == ST_OK && !l->may_block && write_behind_new(put_line, l, &l->behind) != ST_OK) {
+		(void)snprintf(why, why_cap, "no thread can be started for the log: see ulimit -u");
+		st = ST_NOMEM;
+	}
+	if (st != ST_OK) {
+		log_close(l);
+		return st;
 	}
 	*ret = l;
 	return ST_OK;
@@ -160,6 +168,7 @@ void log_close(struct log *l)
 {
 	if (l == NULL)
 		return;
+	write_behind_free(l->behind);
 	if (l->fd >= 0 && l->fd != STDOUT_FILENO)
 		close(l->fd);
 	buf_close(&l->line);
@@ -193,9 +202,12 @@ static void rotate(struct log *l)
 /* True when a whole line can be written without waiting; to a terminal, a small part of it. */
 static bool has_room(const struct log *l)
 {
-	struct pollfd p = {.fd = l->fd, .events = POLLOUT};
+	struct pollfd p = {.events = POLLOUT};
 
-	return !l->may_block || (poll(&p, 1, 0) == 1 && (p.revents & POLLOUT) != 0);
+	if (!l->may_block)
+		return true;
+	p.fd = l->fd;
+	return poll(&p, 1, 0) == 1 && (p.revents & POLLOUT) != 0;
 }
 
 /* Returns how much was written. */
@@ -222,24 +234,25 @@ static size_t write_some(const struct log *l, const uint8_t *bytes, size_t len)
 	return done;
 }
 
-static void put_line(struct log *l)
+static void put_line(void *arg, const void *line, size_t len)
 {
+	struct log *l = arg;
 	size_t done;
 
 	if (l->file && l->fd < 0 && open_file(l) != ST_OK) {
 		l->dropped++;
 		return;
 	}
-	if (l->file && l->size + (int64_t)l->line.len > l->file_bytes && l->size > 0)
+	if (l->file && l->size + (int64_t)len > l->file_bytes && l->size > 0)
 		rotate(l);
 	if (l->fd < 0 || !has_room(l) ||
 	    (l->torn && write_some(l, (const uint8_t *)"\n", 1) == 0)) {
 		l->dropped++;
 		return;
 	}
-	done = write_some(l, l->line.base, l->line.len);
-	l->torn = l->terminal && done > 0 && done < l->line.len;
-	l->dropped += done < l->line.len;
+	done = write_some(l, line, len);
+	l->torn = l->terminal && done > 0 && done < len;
+	l->dropped += done < len;
 	l->size += (int64_t)done;
 }
 
@@ -247,6 +260,7 @@ static void put(struct log *l, enum log_level level, const char *text)
 {
 	char begin[TEXT_CUT + 4];
 	struct timespec now;
+	enum status st;
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	buf_reset(&l->line);
@@ -257,10 +271,12 @@ static void put(struct log *l, enum log_level level, const char *text)
 		buf_reset(&l->line);
 		log_format(&l->line, l->json, l->node, &now, level, begin);
 	}
-	if (buf_status(&l->line) == ST_OK)
-		put_line(l);
-	else
-		l->dropped++;
+	st = buf_status(&l->line);
+	if (st == ST_OK && l->behind != NULL)
+		st = write_behind_put(l->behind, l->line.base, l->line.len);
+	else if (st == ST_OK)
+		put_line(l, l->line.base, l->line.len);
+	l->dropped += st != ST_OK;
 }
 
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args)

@@ -6,7 +6,8 @@
  * In the foreground it goes to standard output, whole line by whole line, so that
  * `docker logs | grep` finds it at once; detached to log/erlmcp.log, which is rotated. A reader
  * that does not read must not stop the node: a line for which the pipe or terminal has no room is
- * dropped and counted, and the count is told in the next line that gets through.
+ * dropped and counted, and the count is told in the next line that gets through. Nor must a
+ * disk that does not answer: files are written by a thread.
  *
  * The text is made printable: a line break inside it would be two events. */
 #ifndef CONFIG_LOG_H

@@ -4,8 +4,8 @@
  * makes them with syscall(). That function of this program is ours, for all libraries in
  * it, as the dynamic linker looks into the program first. It is libc's in all respects, arguments,
  * result and errno, and tells contexts.c what it sees of the four; an io_destroy() that can wait is
- * left to the thread there. A libraft that makes them otherwise is served as if this file did not
- * exist.
+ * left to the thread there, and an io_submit() of the loop to a worker. A libraft that makes them
+ * otherwise is served as if this file did not exist.
  *
  * The contexts are the process's, like the system calls: they are the one thing here that belongs
  * to no structure, since syscall() has no argument to pass one. Reasons and
@@ -71,6 +71,18 @@ static long setup(call *real, const long a[ARGUMENTS])
 	return rv;
 }
 
+/* A write that is submitted with RWF_NOWAIT waits all the same on a frozen file system, and the
+ * loop with it. libraft's loop listens to an eventfd for its writes; told that one would wait, it
+ * gives it to a worker. */
+static bool is_of_the_loop(const long a[ARGUMENTS])
+{
+	struct iocb *const *writes;
+
+	memcpy(&writes, &a[2], sizeof writes);
+	return a[1] == 1 && writes != NULL && (writes[0]->aio_flags & IOCB_FLAG_RESFD) != 0 &&
+	       (writes[0]->aio_rw_flags & RWF_NOWAIT) != 0;
+}
+
 /* Counted before: another thread may fetch the completion before the call returns. */
 static long submit(call *real, const long a[ARGUMENTS])
 {
@@ -78,6 +90,10 @@ static long submit(call *real, const long a[ARGUMENTS])
 	const long asked = a[1] > 0 ? a[1] : 0;
 	long rv;
 
+	if (is_of_the_loop(a)) {
+		errno = EAGAIN;
+		return -1;
+	}
 	contexts_submitted(contexts_own(), id, asked);
 	rv = real(SYS_io_submit, a[0], a[1], a[2]);
 	contexts_fetched(contexts_own(), id, rv > 0 ? asked - rv : asked);

@@ -119,7 +119,6 @@ void data_watch_turn(struct node *n, int64_t now_us)
 		w->waited_us += turn_us < TURN_US ? turn_us : TURN_US;
 	w->answers = answers;
 	core_disk_hangs(n->core, w->waited_us >= HOLD_US);
-	recorder_hold(n->recorder, w->waited_us >= HOLD_US);
 	if ((w->waited_us >= HANGS_US) != w->hangs && !n->stopping_now)
 		tell_hangs(n, !w->hangs);
 }

@@ -87,6 +87,8 @@ bool node_flight_text(struct node *n, int64_t since_ms, struct buf *b)
 
 	buf_printf(b, "{\"node\":\"%s\",\"boot_us\":%" PRId64 ",\"wall_ms\":%" PRId64 "}\n",
 	           n->config->node_name, node_now_us(NULL), node_wall_ms(NULL));
-	st = recorder_read(n->config->data_dir, since_ms, b);
-	return (st == ST_OK || st == ST_NOT_FOUND) && buf_status(b) == ST_OK;
+	st = n->data.hangs ? ST_OK : recorder_read(n->config->data_dir, since_ms, b);
+	if (st == ST_OK || st == ST_NOT_FOUND)
+		st = recorder_complete(n->recorder, since_ms, b);
+	return st == ST_OK && buf_status(b) == ST_OK;
 }

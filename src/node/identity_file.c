@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "disk/durable.h"
+#include "disk/write_behind.h"
 
 enum { IDENTITY_PATH_MAX = 1100, IDENTITY_READ_MAX = 16384 };
 
@@ -42,4 +43,36 @@ enum status identity_store(const char *dir, const struct identity *id)
 		st = durable_replace(path, 0600, b.base, b.len);
 	buf_close(&b);
 	return st;
+}
+
+static void store_behind(void *arg, const void *id, size_t len)
+{
+	struct identity_file *f = arg;
+
+	(void)len;
+	f->outcome = identity_store(f->dir, id);
+}
+
+enum status identity_file_init(struct identity_file *f, const char *dir)
+{
+	f->dir = dir;
+	f->outcome = ST_OK;
+	return write_behind_new(store_behind, f, &f->behind);
+}
+
+void identity_file_close(struct identity_file *f)
+{
+	write_behind_free(f->behind);
+	f->behind = NULL;
+}
+
+enum status identity_file_store(struct identity_file *f, const struct identity *id)
+{
+	write_behind_flush(f->behind);
+	return identity_store(f->dir, id);
+}
+
+enum status identity_file_store_soon(struct identity_file *f, const struct identity *id)
+{
+	return write_behind_put(f->behind, id, sizeof *id) == ST_OK ? f->outcome : ST_NO_SPACE;
 }

@@ -39,44 +39,6 @@ enum { COMMIT_MARK_BYTES = 16 << 20 };
 /* libuv's workers: four for the disk, the rest for evaluations. */
 #define NODE_THREADS "8"
 
-static void on_message(void *arg, const char *peer, uint64_t epoch, const uint8_t *bytes,
-                       size_t len)
-{
-	struct node *n = arg;
-
-	core_message(n->core, peer, epoch, bytes, len);
-}
-
-static void on_stranger(void *arg, const char *peer, const uint8_t *bytes, size_t len)
-{
-	struct node *n = arg;
-
-	core_stranger(n->core, peer, bytes, len);
-}
-
-static void on_foreign(void *arg, const char *peer, bool up, const char *why)
-{
-	struct node *n = arg;
-
-	log_line(n->log, LOG_DEBUG, "foreign node '%s' %s%s%s", peer, up ? "arrived" : "left",
-	         why == NULL ? "" : ": ", why == NULL ? "" : why);
-}
-
-static void on_refused(void *arg, const char *peer, const char *address, const char *why)
-{
-	struct node *n = arg;
-
-	log_line(n->log, LOG_WARNING, "Refused a connection of '%s' from %s: %s", peer, address,
-	         why);
-}
-
-static void on_net_trace(void *arg, const char *text)
-{
-	struct node *n = arg;
-
-	log_line(n->log, LOG_DEBUG, "%s", text);
-}
-
 static void ops_send(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
                      size_t len)
 {
@@ -124,11 +86,18 @@ static void ops_loading(void *arg, uint64_t done, uint64_t all)
 static enum status ops_persist(void *arg, const struct identity *id)
 {
 	struct node *n = arg;
-	enum status st = identity_store(n->config->data_dir, id);
+	enum status st = identity_file_store(&n->identity, id);
 
 	if (st == ST_OK)
 		unmark_lost(n, id);
 	return st;
+}
+
+static enum status ops_persist_soon(void *arg, const struct identity *id)
+{
+	struct node *n = arg;
+
+	return identity_file_store_soon(&n->identity, id);
 }
 
 static void ops_reset(void *arg, const char *why)
@@ -180,28 +149,6 @@ static struct core_config core_config_of(const struct node_config *from, const s
 	config_cluster(from, &to.cluster);
 	to.cluster.lost_disk = rescue_is_lost(from->data_dir);
 	return to;
-}
-
-static void net_config_of(const struct node_config *from, struct net_config *to)
-{
-	size_t i;
-
-	memset(to, 0, sizeof *to);
-	memcpy(to->name, from->node_name, sizeof to->name);
-	to->short_names = from->short_names;
-	memcpy(to->cookie, from->cookie, sizeof to->cookie);
-	for (i = 0; i < from->n_expected; i++) {
-		if (strcmp(from->expected[i], from->node_name) != 0)
-			memcpy(to->members[to->n_members++], from->expected[i], NET_NAME_MAX);
-	}
-	memcpy(to->interface, from->dist_interface, sizeof to->interface);
-	to->listen_min = (uint16_t)from->dist_listen_min;
-	to->listen_max = (uint16_t)from->dist_listen_max;
-	to->epmd_port = (uint16_t)from->epmd_port;
-	to->ticktime_s = from->net_ticktime_s;
-	to->member_silence_ms = from->member_silence_ms;
-	to->listen = true;
-	to->epmd = from->epmd_port != 0;
 }
 
 static bool make_directory(struct node *n, const char *path)
@@ -267,7 +214,9 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 	if (!log_is_ours(n, raft_dir, id))
 		return false;
 	id->boot++;
-	st = identity_store(n->config->data_dir, id);
+	st = identity_file_init(&n->identity, n->config->data_dir);
+	if (st == ST_OK)
+		st = identity_file_store(&n->identity, id);
 	if (st != ST_OK)
 		log_line(n->log, LOG_ERROR, "The data directory %s cannot be written: %s",
 		         n->config->data_dir, status_text(st));
@@ -308,6 +257,7 @@ static bool open_core(struct node *n)
 	    .send = ops_send,
 	    .backlog = ops_backlog,
 	    .persist = ops_persist,
+	    .persist_soon = ops_persist_soon,
 	    .reset = ops_reset,
 	    .event = node_on_core_event,
 	    .loading = ops_loading,
@@ -392,38 +342,6 @@ static bool start_core(struct node *n)
 	return false;
 }
 
-static bool open_net(struct node *n)
-{
-	const struct net_ops ops = {
-	    .arg = n,
-	    .member_up = node_on_link_up,
-	    .member_down = node_on_link_down,
-	    .member_life = node_on_life,
-	    .member_dead = node_on_dead,
-	    .member_message = on_message,
-	    .member_stranger = on_stranger,
-	    .call = node_on_call,
-	    .foreign = on_foreign,
-	    .refused = on_refused,
-	    .trace = on_net_trace,
-	    .large_lost = path_watch_lost,
-	    .member_refused = node_on_refusal,
-	    .waiting = node_on_waiting,
-	};
-	struct net_config *config = malloc(sizeof *config);
-	const char *why = "out of memory";
-	enum status st = ST_NOMEM;
-
-	if (config != NULL) {
-		net_config_of(n->config, config);
-		st = net_open(loop_uv(n->loop), config, &ops, &n->net, &why);
-	}
-	free(config);
-	if (st != ST_OK)
-		log_line(n->log, LOG_ERROR, "The network cannot be opened: %s", why);
-	return st == ST_OK;
-}
-
 static bool open_control(struct node *n)
 {
 	const struct control_ops ops = {.arg = n, .request = node_on_control};
@@ -470,7 +388,7 @@ static bool open_node(struct node *n)
 	if (!finish_rescue(n) || !open_core(n))
 		return false;
 	loading_prepare(n);
-	if (!node_open_http(n) || !open_net(n) || !open_control(n) || !start_core(n) ||
+	if (!node_open_http(n) || !node_open_net(n) || !open_control(n) || !start_core(n) ||
 	    !node_open_clients(n))
 		return false;
 	if (recorder_open(n->config->data_dir, &n->recorder) != ST_OK)
@@ -484,6 +402,7 @@ static bool open_node(struct node *n)
 static void node_free(struct node *n)
 {
 	recorder_close(n->recorder);
+	identity_file_close(&n->identity);
 	free(n->decision);
 	frontend_free(n->frontend);
 	node_close_mcp(n);

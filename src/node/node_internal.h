@@ -21,6 +21,7 @@
 #include "node/data_watch.h"
 #include "node/host_figures.h"
 #include "node/http_watch.h"
+#include "node/identity_file.h"
 #include "node/jobs.h"
 #include "node/node.h"
 #include "node/path_watch.h"
@@ -51,6 +52,7 @@ struct node {
 	const struct node_config *config;
 	struct log *log;
 	struct recorder *recorder; /* flight recorder */
+	struct identity_file identity;
 	struct storage *storage;
 	struct core *core;
 	struct state *state; /* what clients and operators use of it */
@@ -118,6 +120,7 @@ int64_t node_cpu_us(void);
 /* The cluster's state is newer than what this node takes: say so, with the remedy. */
 void node_refused(struct node *n);
 
+void node_log_start(struct node *n);
 void node_on_core_event(void *arg, const struct core_event *ev);
 /* A member is not reached: what is missing, for who reads the log first. */
 void node_on_waiting(void *arg, const char *peer, const char *why);
@@ -125,13 +128,8 @@ void node_on_waiting(void *arg, const char *peer, const char *why);
 /* report.c: as core_ops has it */
 void node_report(void *arg, struct member_report *ret);
 
-/* node_links.c: as net_ops has them */
-void node_on_link_up(void *arg, const char *peer, uint64_t epoch);
-void node_on_link_down(void *arg, const char *peer, uint64_t epoch, const char *why);
-void node_on_life(void *arg, const char *peer, uint64_t epoch, uint64_t own, uint64_t other);
-void node_on_dead(void *arg, const char *peer, uint64_t epoch);
-void node_on_refusal(void *arg, const char *peer, enum node_refusal why);
-void node_log_start(struct node *n);
+/* node_links.c: the network, and what it tells the core. False: told to the log. */
+bool node_open_net(struct node *n);
 
 /* stop.c: leave in good order with this exit code */
 void node_stop(struct node *n, int exit_code, const char *why);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/printable.h"
+#include "disk/write_behind.h"
 #include "node/recent_lines.h"
 
 enum { RECORDER_PATH_MAX = 1100, RECORDER_LINE_MAX = 8192 };
@@ -20,16 +21,37 @@ struct recorder {
 	char old_path[RECORDER_PATH_MAX]; /* older file */
 	struct buf line;                  /* the event being built */
 	struct recent_lines recent;
-	uint64_t held; /* number of the first line that is not in the file; 0: all are */
+	struct write_behind *behind; /* its thread has fd and size */
 };
 
-static enum status open_file(struct recorder *r, int flags)
+static enum status open_file(struct recorder *r)
 {
-	r->fd = open(r->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | flags, 0640);
+	r->fd = open(r->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
 	if (r->fd < 0)
 		return ST_IO;
 	r->size = lseek(r->fd, 0, SEEK_END);
 	return ST_OK;
+}
+
+static void rotate(struct recorder *r)
+{
+	(void)close(r->fd);
+	/* Whatever fails here, recording goes on in the file that can be opened. */
+	(void)rename(r->path, r->old_path);
+	if (open_file(r) != ST_OK)
+		r->fd = -1;
+}
+
+/* One write: a full disk loses events, never the node. */
+static void put(void *arg, const void *line, size_t len)
+{
+	struct recorder *r = arg;
+	const ssize_t n = r->fd < 0 ? 0 : write(r->fd, line, len);
+
+	if (n > 0)
+		r->size += n;
+	if (r->size >= RECORDER_FILE_MAX)
+		rotate(r);
 }
 
 /* What an earlier process recorded belongs to the story, too. */
@@ -57,9 +79,11 @@ enum status recorder_open(const char *dir, struct recorder **ret)
 		free(r);
 		return ST_LIMIT;
 	}
-	st = open_file(r, 0);
+	st = open_file(r);
+	if (st == ST_OK)
+		st = write_behind_new(put, r, &r->behind);
 	if (st != ST_OK) {
-		free(r);
+		recorder_close(r);
 		return st;
 	}
 	buf_init(&r->line, RECORDER_LINE_MAX);
@@ -72,20 +96,12 @@ void recorder_close(struct recorder *r)
 {
 	if (r == NULL)
 		return;
+	write_behind_free(r->behind);
 	if (r->fd >= 0)
 		(void)close(r->fd);
 	buf_close(&r->line);
 	recent_lines_close(&r->recent);
 	free(r);
-}
-
-static void rotate(struct recorder *r)
-{
-	(void)close(r->fd);
-	/* Whatever fails here, recording goes on in the file that can be opened. */
-	(void)rename(r->path, r->old_path);
-	if (open_file(r, 0) != ST_OK)
-		r->fd = -1;
 }
 
 void recorder_begin(struct recorder *r, const char *event, int64_t boot_us, int64_t wall_ms)
@@ -111,35 +127,6 @@ void recorder_int(struct recorder *r, const char *key, int64_t value)
 		buf_printf(&r->line, ",\"%s\":%lld", key, (long long)value);
 }
 
-/* One write: a full disk loses events, never the node. */
-static void put(struct recorder *r, const struct buf *lines)
-{
-	const ssize_t n = r->fd < 0 ? 0 : write(r->fd, lines->base, lines->len);
-
-	if (n > 0)
-		r->size += n;
-	if (r->size >= RECORDER_FILE_MAX)
-		rotate(r);
-}
-
-void recorder_hold(struct recorder *r, bool hold)
-{
-	struct buf lines;
-
-	if (r == NULL || hold == (r->held != 0))
-		return;
-	if (hold) {
-		r->held = r->recent.next;
-		return;
-	}
-	buf_init(&lines, RECENT_LINES_BYTES);
-	recent_lines_put(&r->recent, r->held, &lines);
-	r->held = 0;
-	if (buf_status(&lines) == ST_OK && lines.len > 0)
-		put(r, &lines);
-	buf_close(&lines);
-}
-
 void recorder_end(struct recorder *r)
 {
 	if (r == NULL)
@@ -148,8 +135,8 @@ void recorder_end(struct recorder *r)
 	if (buf_status(&r->line) != ST_OK)
 		return;
 	recent_lines_add(&r->recent, r->line.base, r->line.len);
-	if (r->held == 0)
-		put(r, &r->line);
+	if (write_behind_put(r->behind, r->line.base, r->line.len) != ST_OK)
+		return; /* as on a full disk */
 }
 
 uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret)
@@ -171,9 +158,9 @@ static int64_t wall_of(const char *line, size_t len)
 	return at == NULL || line[len - 1] != '}' ? -1 : strtoll(at + sizeof key - 1, NULL, 10);
 }
 
-static enum status read_file(const char *path, int64_t since_ms, struct buf *ret)
+/* Takes the file; NULL: errno says why there is none. */
+static enum status read_file(FILE *f, int64_t since_ms, struct buf *ret)
 {
-	FILE *f = fopen(path, "re");
 	enum status st = ST_OK;
 	char *line = NULL;
 	size_t cap = 0;
@@ -202,9 +189,28 @@ enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret)
 
 	if (snprintf(path, sizeof path, "%s/flight.old.log", dir) >= (int)sizeof path)
 		return ST_LIMIT;
-	st = read_file(path, since_ms, ret);
+	st = read_file(fopen(path, "re"), since_ms, ret);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	(void)snprintf(path, sizeof path, "%s/flight.log", dir);
-	return read_file(path, since_ms, ret);
+	return read_file(fopen(path, "re"), since_ms, ret);
+}
+
+enum status recorder_complete(const struct recorder *r, int64_t since_ms, struct buf *lines)
+{
+	const struct buf *recent = r == NULL ? NULL : &r->recent.text;
+	const uint8_t *known = NULL;
+	size_t last = lines->len > 0; /* length of the last line */
+	size_t from;
+
+	if (recent == NULL || recent->len == 0)
+		return ST_OK;
+	while (last < lines->len && lines->base[lines->len - last - 1] != '\n')
+		last++;
+	if (last > 0)
+		known = memmem(recent->base, recent->len, lines->base + lines->len - last, last);
+	from = known == NULL ? 0 : (size_t)(known - recent->base) + last;
+	if (from == recent->len)
+		return ST_OK;
+	return read_file(fmemopen(recent->base + from, recent->len - from, "r"), since_ms, lines);
 }

@@ -27,9 +27,6 @@ void recorder_text(struct recorder *r, const char *key, const char *value);
 void recorder_int(struct recorder *r, const char *key, int64_t value);
 void recorder_end(struct recorder *r);
 
-/* While the disk does not answer lines are kept in memory: whoever writes one would wait. */
-void recorder_hold(struct recorder *r, bool hold);
-
 /* Append the newest lines, from memory: those from this number on. Returns the number of the next
  * one, so that nobody needs a line twice; of a NULL recorder 1. */
 uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret);
@@ -38,5 +35,10 @@ uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *re
  * a crash cut short is left out. Reads what is on disk, so that a restart loses nothing.
  * ST_NOT_FOUND: no recorder there; ST_IO; ST_LIMIT: larger than the buffer may be. */
 CHECKED enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret);
+
+/* Append from memory what was recorded after the last of these lines: a disk that hangs, is full
+ * or is gone does not have it. ST_IO, ST_LIMIT: as above. */
+CHECKED enum status recorder_complete(const struct recorder *r, int64_t since_ms,
+                                      struct buf *lines);
 
 #endif

@@ -53,14 +53,17 @@ static bool only_news_of_peers(const struct identity *id, const struct identity 
 bool core_persist(struct core *c)
 {
 	const struct identity *id = cluster_identity(c->cluster);
-	enum status st = c->ops.persist(c->ops.arg, id);
+	const bool news = only_news_of_peers(id, &c->persisted);
+	/* Who waits for its disk is silent meanwhile: a member's return must not fence the rest. */
+	const bool soon = news && c->ops.persist_soon != NULL;
+	enum status st = (soon ? c->ops.persist_soon : c->ops.persist)(c->ops.arg, id);
 
 	if (st == ST_OK) {
 		c->persisted = *id;
 		return true;
 	}
 	/* A full disk recovers by itself; the counters are written with the next change. */
-	if (st == ST_NO_SPACE && only_news_of_peers(id, &c->persisted))
+	if (st == ST_NO_SPACE && news)
 		return true;
 	fatal(c, "the node's identity cannot be written: nothing may rely on it");
 	return false;
@@ -211,10 +214,7 @@ static bool perform(struct core *c, const struct cluster_action *a)
 		core_send(c, a->peer, CHANNEL_CLUSTER, TRAFFIC_URGENT, a->bytes, a->len);
 		return true;
 	case CLUSTER_PERSIST:
-		/* Who writes to a disk that hangs is silent for as long: next time will do. */
-		return (c->disk_hangs &&
-		        only_news_of_peers(cluster_identity(c->cluster), &c->persisted)) ||
-		       core_persist(c);
+		return core_persist(c);
 	case CLUSTER_MEET:
 	case CLUSTER_PART:
 		if (c->ops.keep != NULL)

@@ -11,7 +11,7 @@ import subprocess
 import threading
 import time
 
-from lab import wait_until
+from lab import Log, wait_until
 from test_cluster import Cluster
 from test_files import SmallDisks
 
@@ -159,11 +159,43 @@ def test_slow_leader():
 STUCK_MAX_S = 90
 
 
-class StuckDevices(SmallDisks):
+class FrozenDisks(SmallDisks):
+    """Whoever writes to a frozen file system waits in that very call. The nodes' logs are there, too."""
+
+    FROZEN = ""  # behind the name of a data directory: what is frozen
+    rescue = threading.Timer(0, print)
+
+    def mount(self, node):
+        kind = super().mount(node)
+        if "tmpfs" in kind:
+            subprocess.run(["umount", node.data], timeout=60, check=False)
+            raise tap.Skip("loop devices are not allowed here")
+        node.log = Log(os.path.join(node.data, "node.log"))
+        return kind
+
+    def stick(self, node, stuck=True):
+        if stuck:  # who waits for it cannot be killed: a test that fails has to end all the same
+            self.rescue = threading.Timer(STUCK_MAX_S, self.stick, (node, False))
+            self.rescue.start()
+        else:
+            self.rescue.cancel()
+        subprocess.run(["fsfreeze", "--freeze" if stuck else "--unfreeze", node.data + self.FROZEN],
+                       capture_output=True, timeout=60, check=stuck)
+
+    def close(self):
+        for node in self.nodes:
+            self.stick(node, False)
+            node.kill9()
+            for where in (node.data, node.data + self.FROZEN):  # a device is given up a moment after its file system
+                subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
+        super().close()
+
+
+class StuckDevices(FrozenDisks):
     """Each disk is a file on a second file system; when that one is frozen, the device goes on taking
     what it is sent, and answers nothing: as one that is broken, or whose server is gone."""
 
-    rescue = threading.Timer(0, print)
+    FROZEN = ".host"
 
     def mount(self, node):
         below = node.data + ".host"
@@ -177,24 +209,6 @@ class StuckDevices(SmallDisks):
             if done.returncode != 0:
                 raise tap.Skip("loop devices are not allowed here")
         return "loop devices on loop devices"
-
-    def stick(self, node, stuck=True):
-        if stuck:  # who waits for it cannot be killed: a test that fails has to end all the same
-            self.rescue = threading.Timer(STUCK_MAX_S, self.stick, (node, False))
-            self.rescue.start()
-        else:
-            self.rescue.cancel()
-        subprocess.run(["fsfreeze", "--freeze" if stuck else "--unfreeze", node.data + ".host"],
-                       capture_output=True, timeout=60, check=stuck)
-
-    def close(self):
-        self.rescue.cancel()
-        for node in self.nodes:
-            self.stick(node, False)
-            node.kill9()
-            for where in (node.data, node.data + ".host"):  # a device is given up a moment after its file system
-                subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
-        super().close()
 
 
 def alarms_of(asked, node):
@@ -227,9 +241,12 @@ def hangs(c, victim):
     c.wait_serving(*rest)
     c.wait_put(rest[0], 4)
     assert "disk_hangs" in alarms_of(victim, victim), "it still tells"
+    told = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
+    assert "disk hangs" in told, told
     c.stick(victim, False)
     c.all_show(4)
     wait_until(lambda: "disk_hangs" not in alarms_of(rest[0], victim), 60, "the alarm ends")
+    wait_until(lambda: victim.log.grep("ALARM: disk hangs"), 60, "its log has what it could not write")
     assert not victim.log.grep("This node was paused for [0-9]{4,} ms"), "its loop never waited for the disk"
 
 
@@ -243,6 +260,23 @@ def test_follower_with_a_stuck_device():
     """the same of a follower; the others serve on, elections included"""
     with StuckDevices() as c:
         hangs(c, c.follower())
+
+
+def test_frozen_file_system():
+    """the same when the leader's file system is frozen, with its log on it"""
+    with FrozenDisks() as c:
+        hangs(c, c.leader())
+
+
+def test_return_beside_a_frozen_leader():
+    """that a member came back is written down, and no heartbeat waits for that"""
+    with FrozenDisks() as c:
+        leader = c.leader()
+        away = c.others(leader)[0]
+        away.kill9()
+        c.stick(leader)
+        away.start()
+        wait_until(lambda: "disk_hangs" in alarms_of(away, leader), 60, f"{away} hears {leader}")
 
 
 if __name__ == "__main__":
