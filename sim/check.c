@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replica/forward.h"
 #include "sim/check_things.h"
 #include "sim/member.h"
 #include "sim/process.h"
@@ -193,7 +194,7 @@ void check_turn(struct node *node)
 	thing_turn(node);
 }
 
-/* What a heartbeat says of its sender's leader counts towards confirmations. */
+/* What a heartbeat or a read says of its sender's leader counts towards confirmations. */
 static void note_statement(struct node *from)
 {
 	const struct raft_view *view = core_view(from->core);
@@ -223,6 +224,8 @@ void check_sent(struct node *from, const struct node *to, const uint8_t *bytes, 
 		promise_sent(from, bytes + 1, len - 1);
 	} else if (bytes[0] == 'R') {
 		vote_sent(from, to, bytes + 1, len - 1);
+	} else if (bytes[0] == 'F' && bytes[2] == FORWARD_READ) {
+		note_statement(from);
 	}
 }
 

@@ -393,6 +393,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
 		nonmembers_advance(c);
 		founding_advance(c);
 		rounds_confirm(c);
+		rounds_hedge(c);
 		lifecycle_advance(c);
 	}
 	if (c->state != CLUSTER_STOPPED) {
@@ -420,8 +421,8 @@ enum status cluster_open_round(struct cluster *c, const struct cluster_event *ev
 	if (c->state == CLUSTER_STOPPED || lease_end_us(c, raft) <= ev->now_us)
 		return ST_FENCED;
 	begin(c, ev);
+	rounds_hedge(c);
 	rounds_open(c);
-	heartbeats_hurry(c);
 	rounds_confirm(c);
 	heartbeats_send(c);
 	*round = c->round;

@@ -244,6 +244,14 @@ int64_t cluster_deadline_us(const struct cluster *c);
 CHECKED enum status cluster_open_round(struct cluster *c, const struct cluster_event *ev,
                                        uint64_t *round, struct cluster_actions *ret);
 
+/* True when this node leads within its lease, and it and this voter are all that a round needs:
+ * then the voter's word that it follows confirms as a round would. */
+bool cluster_confirmed_by(const struct cluster *c, const struct raft_view *raft, const char *peer,
+                          int64_t now_us);
+
+/* True when this node's disk takes nothing and it lacks entries: clients would wait in vain. */
+bool cluster_left_behind(const struct cluster *c);
+
 /* Give the leader's lease up for good in its present term (leadership transfer, shutdown). */
 void cluster_release_lease(struct cluster *c);
 

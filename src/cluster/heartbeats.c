@@ -94,17 +94,21 @@ void heartbeats_send(struct cluster *c)
 	}
 }
 
+void heartbeat_hurry(const struct cluster *c, struct member *m)
+{
+	m->next_heartbeat_us = c->now_us;
+	m->answer_due = false; /* a heartbeat of our own may ask */
+}
+
 void heartbeats_hurry(struct cluster *c)
 {
-	for (size_t i = 0; i < c->n_members; i++) {
-		c->members[i].next_heartbeat_us = c->now_us;
-		c->members[i].answer_due = false; /* a heartbeat of our own may ask */
-	}
+	for (size_t i = 0; i < c->n_members; i++)
+		heartbeat_hurry(c, &c->members[i]);
 }
 
 int64_t heartbeats_deadline_us(const struct cluster *c)
 {
-	int64_t deadline = c->now_us + IDLE_TICK_US;
+	int64_t deadline = c->hedge_us > c->now_us ? c->hedge_us : c->now_us + IDLE_TICK_US;
 
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];

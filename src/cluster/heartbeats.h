@@ -17,6 +17,8 @@ void heartbeats_send(struct cluster *c);
 
 /* Make a heartbeat due to every linked member now. */
 void heartbeats_hurry(struct cluster *c);
+/* The same for one member. */
+void heartbeat_hurry(const struct cluster *c, struct member *m);
 
 /* When the next heartbeat is due. */
 int64_t heartbeats_deadline_us(const struct cluster *c);

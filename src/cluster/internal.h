@@ -109,6 +109,7 @@ struct member {
 	uint64_t ack_id;        /* leader's book: incarnation that answered */
 	uint64_t ack_term;      /* newest answered round of this term */
 	uint64_t ack_round;
+	bool spared;         /* others were quicker: it is asked only when they are late */
 	uint64_t round_term; /* follower's book: newest round heard from it as leader */
 	uint64_t round;
 
@@ -179,6 +180,7 @@ struct cluster {
 	uint64_t round;           /* newest round opened by this process */
 	uint64_t round_term;      /* its term */
 	uint64_t confirmed_round; /* newest confirmed of that term */
+	int64_t hedge_us;         /* when those are asked who are spared; 0: nobody waits to be */
 
 	enum cluster_state state; /* moved only by lifecycle.c */
 	int64_t state_since_us;

@@ -38,6 +38,7 @@ enum {
 	DISKS_LOST_US = 5000000,  /* a founding or an admission under way has long ended */
 	CLOCK_APART_US = 2000000, /* wall clocks: NTP keeps them within a fraction of a second */
 	CLOCK_JUMP_TOLD_US = 60000000, /* a jump is an alarm for so long */
+	ROUND_HEDGE_US = 2000,         /* several round trips within a data centre */
 	LEFT_BEHIND_US = 1000000,      /* entries are on their way for less, or do not come */
 	NOT_STORING_US = 5000000, /* a disk's pause, or a reserve that is there again by then */
 	DISAGREE_UNITS = 3,       /* promises: one ends, an election splits, one more */

@@ -2,7 +2,9 @@
 
 #include <assert.h>
 
+#include "cluster/heartbeats.h"
 #include "cluster/internal.h"
+#include "cluster/lease.h"
 #include "cluster/quorum.h"
 #include "cluster/view.h"
 
@@ -31,7 +33,38 @@ void rounds_open(struct cluster *c)
 	if (c->round_term != c->raft->term)
 		c->confirmed_round = c->round;
 	c->round_term = c->raft->term;
+	if (c->confirmed_round == c->round)
+		c->hedge_us = c->now_us + ROUND_HEDGE_US;
 	c->round++;
+	for (size_t i = 0; i < c->n_members; i++) {
+		if (c->hedge_us == 0 || !c->members[i].spared)
+			heartbeat_hurry(c, &c->members[i]);
+	}
+}
+
+void rounds_hedge(struct cluster *c)
+{
+	if (c->hedge_us == 0 || c->now_us < c->hedge_us)
+		return;
+	c->hedge_us = 0;
+	for (size_t i = 0; i < c->n_members; i++) {
+		if (c->members[i].spared)
+			heartbeat_hurry(c, &c->members[i]);
+	}
+}
+
+/* Who was not needed for this round is not asked for the next, where rounds are quick. */
+static void spare(struct cluster *c)
+{
+	const bool quick = c->hedge_us != 0;
+
+	for (size_t i = 0; i < c->n_members; i++) {
+		struct member *m = &c->members[i];
+
+		m->spared =
+		    quick && (m->ack_term != c->round_term || m->ack_round < c->confirmed_round);
+	}
+	c->hedge_us = quick && c->confirmed_round < c->round ? c->now_us + ROUND_HEDGE_US : 0;
 }
 
 uint64_t rounds_carried(const struct cluster *c, const struct raft_view *raft)
@@ -83,7 +116,24 @@ void rounds_confirm(struct cluster *c)
 		return;
 	assert(round <= c->round);
 	c->confirmed_round = round;
+	spare(c);
 	action = outbox_add(&c->out, CLUSTER_CONFIRMED);
 	action->term = raft->term;
 	action->round = round;
+}
+
+bool cluster_confirmed_by(const struct cluster *c, const struct raft_view *raft, const char *peer,
+                          int64_t now_us)
+{
+	const uint64_t peer_id = cluster_peer_id(c, peer);
+	unsigned votes = 0;
+
+	if (c->state == CLUSTER_STOPPED || lease_end_us(c, raft) <= now_us)
+		return false;
+	for (size_t i = 0; i < raft->n_members; i++) {
+		const struct raft_voter *m = &raft->members[i];
+
+		votes += m->voter && (m->id == raft->self_id || m->id == peer_id);
+	}
+	return votes >= view_quorum(c, raft->n_voters);
 }

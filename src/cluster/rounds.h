@@ -18,8 +18,12 @@ struct wire_heartbeat;
 /* Learn from a heartbeat of m: an answer when we lead, the leader's newest round when it does. */
 void rounds_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
 
-/* Leader only: begin the next round. */
+/* Leader only: begin the next round. Those are asked at once who confirmed the last one; all, if
+ * that took ROUND_HEDGE_US or more. */
 void rounds_open(struct cluster *c);
+
+/* Ask the rest when no round was confirmed for ROUND_HEDGE_US (a hedged request). */
+void rounds_hedge(struct cluster *c);
 
 /* The number that our heartbeats carry now: opened by us, or heard from the leader; 0: none. */
 uint64_t rounds_carried(const struct cluster *c, const struct raft_view *raft);

@@ -90,6 +90,9 @@ void core_send_reads(struct core *c, int64_t now_us)
 
 	if (leader == NULL)
 		return;
+	/* The question is our word that we follow (take_read()): no namesake may get it. */
+	if (c->view.role != ROLE_LEADER && cluster_peer_id(c->cluster, leader) != c->view.leader_id)
+		return;
 	b = requests_open_batch(&c->requests, &c->view, now_us);
 	if (b == NULL)
 		return;

@@ -131,6 +131,18 @@ void core_note_read(struct core *c, const struct asker *from)
 		answer_read(c, from, ST_BUSY, 0);
 }
 
+/* A member asks only the leader of its present term, and after its reads came in: so it had voted
+ * for no later one by then, which is all that a round would find out from it. */
+static void take_read(struct core *c, const struct asker *from)
+{
+	core_sample(c);
+	if (c->view.term_committed &&
+	    cluster_confirmed_by(c->cluster, &c->view, from->peer, c->ops.now_us(c->ops.arg)))
+		answer_read(c, from, ST_OK, c->view.commit);
+	else
+		core_note_read(c, from);
+}
+
 /* Reads that join the next round see everything committed by now. */
 static void note_indexes(struct core *c)
 {
@@ -225,7 +237,7 @@ void core_take_forward(struct core *c, const char *peer, const uint8_t *bytes, s
 			core_propose(c, &from, f.bytes, f.len);
 		break;
 	case FORWARD_READ:
-		core_note_read(c, &from);
+		take_read(c, &from);
 		break;
 	case FORWARD_DONE:
 		take_done(c, &f);

@@ -156,6 +156,64 @@ TEST(a_follower_repeats_the_round_of_its_leader_only_in_that_term)
 	room_close(&r);
 }
 
+TEST(the_quickest_are_asked_and_the_rest_when_these_are_late)
+{
+	struct one_room r;
+	uint64_t round;
+
+	room_open(&r, 3, 3, true);
+	answer(&r, 'b', 0);
+	assert_int_equal(open_round(&r, &round), ST_OK);
+	answer(&r, 'c', 1);
+	answer(&r, 'b', 1);
+	assert_int_equal(open_round(&r, &round), ST_OK);
+	assert_int_equal(room_sent(&r, 'c').round, 2);
+	assert_null(room_action(&r, CLUSTER_SEND, 1));
+	r.now_us += ROUND_HEDGE_US;
+	assert_int_equal(cluster_deadline_us(r.c), r.now_us);
+	room_tick(&r);
+	assert_true(room_sent(&r, 'b').ask);
+	answer(&r, 'b', 2);
+	assert_int_equal(confirmed(&r), 2);
+	assert_int_equal(open_round(&r, &round), ST_OK);
+	assert_int_equal(room_sent(&r, 'b').round, 3);
+	assert_int_equal(room_sent(&r, 'c').round, 3);
+	room_close(&r);
+}
+
+static bool confirmed_by(const struct one_room *r, const char *peer)
+{
+	return cluster_confirmed_by(r->c, &r->view, peer, r->now_us);
+}
+
+static void open_followed(struct one_room *r, size_t n, unsigned quorum_size)
+{
+	room_open(r, n, quorum_size, true);
+	for (size_t i = 1; i < n; i++)
+		answer(r, (char)('a' + i), 0);
+}
+
+TEST(the_word_of_one_voter_is_enough_only_where_two_are_needed)
+{
+	struct one_room r;
+
+	open_followed(&r, 4, 3);
+	assert_false(confirmed_by(&r, "erlmcp@b"));
+	r.view.members[3].voter = false;
+	r.view.n_voters = 3;
+	assert_true(confirmed_by(&r, "erlmcp@b"));
+	assert_false(confirmed_by(&r, "erlmcp@d")); /* a learner */
+	assert_false(confirmed_by(&r, "erlmcp@x"));
+	r.view.members[2].id = 99; /* the voter is another incarnation */
+	assert_false(confirmed_by(&r, "erlmcp@c"));
+	r.view.role = ROLE_FOLLOWER;
+	assert_false(confirmed_by(&r, "erlmcp@b"));
+	room_close(&r);
+	open_followed(&r, 3, 5); /* a stricter quorum */
+	assert_false(confirmed_by(&r, "erlmcp@b"));
+	room_close(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -166,6 +224,8 @@ int main(void)
 	    cmocka_unit_test(only_a_leader_with_a_lease_opens_rounds),
 	    cmocka_unit_test(the_only_voter_confirms_at_once),
 	    cmocka_unit_test(a_follower_repeats_the_round_of_its_leader_only_in_that_term),
+	    cmocka_unit_test(the_quickest_are_asked_and_the_rest_when_these_are_late),
+	    cmocka_unit_test(the_word_of_one_voter_is_enough_only_where_two_are_needed),
 	};
 
 	return RUN_TESTS(tests);
