@@ -413,8 +413,8 @@ static void unsure(struct world *w, struct op *op, enum status st)
 
 static bool certainly_not(enum status st)
 {
-	return st == ST_FENCED || st == ST_NO_LEADER || st == ST_BUSY || st == ST_NO_SPACE ||
-	       st == ST_CLOSED || st == ST_INVALID;
+	return st == ST_FENCED || st == ST_BEHIND || st == ST_NO_LEADER || st == ST_BUSY ||
+	       st == ST_NO_SPACE || st == ST_CLOSED || st == ST_INVALID;
 }
 
 static void take_answer(struct op *op, const struct attempt *a)

@@ -30,7 +30,8 @@
 	X(CORRUPT, "corrupt data on disk")                             \
 	X(NO_SPACE, "no space left on the disk")                       \
 	X(IO, "input/output error")                                    \
-	X(UNSUPPORTED, "not supported")
+	X(UNSUPPORTED, "not supported")                                \
+	X(BEHIND, "this node's disk takes nothing: ask another node")
 
 enum status {
 #define STATUS_ENUM(name, text) ST_##name,

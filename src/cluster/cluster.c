@@ -502,8 +502,10 @@ enum cluster_sight cluster_sight(const struct cluster *c, uint64_t run, int64_t 
 
 		if (!m->known || m->head.run != run)
 			continue;
+		if (m->heard && storing_left_behind(m, now_us - PROCESS_GONE_US))
+			return SIGHT_GONE;
 		if (m->heard)
-			return SIGHT_HEARD;
+			return storing_left_behind(m, now_us) ? SIGHT_SILENT : SIGHT_HEARD;
 		return death_known(c, m) || now_us - m->heard_us >= PROCESS_GONE_US ? SIGHT_GONE
 		                                                                    : SIGHT_SILENT;
 	}

@@ -322,7 +322,7 @@ uint64_t cluster_run(const struct cluster *c);
 /* What is known here of a process that was a member's. */
 enum cluster_sight {
 	SIGHT_HEARD,  /* it is alive */
-	SIGHT_SILENT, /* it is lost from sight */
+	SIGHT_SILENT, /* it is lost from sight, or left behind by its disk */
 	SIGHT_GONE,   /* it is dead, replaced, unknown, or silent for PROCESS_GONE_US */
 };
 enum cluster_sight cluster_sight(const struct cluster *c, uint64_t run, int64_t now_us);

@@ -90,8 +90,10 @@ struct member {
 	uint32_t takes;          /* newest state version that it takes; 0: not told */
 	enum join_wish petition; /* it asked to be admitted */
 
-	uint64_t stored;     /* entries on its disk, at the last look ... */
-	int64_t unstored_us; /* ... which takes none, or has no space, since then; 0: it does */
+	uint64_t stored;      /* entries on its disk, at the last look ... */
+	int64_t unstored_us;  /* ... which takes none, or has no space, since then; 0: it does */
+	uint64_t applied;     /* at the last look */
+	int64_t unapplied_us; /* meanwhile it lacks entries, since then; 0: it does not */
 
 	bool answer_due;           /* it asked: heartbeat at once */
 	int64_t next_heartbeat_us; /* the next heartbeat to it is due */
@@ -135,16 +137,9 @@ struct row {
 	struct edge edges[MEMBERS_MAX];
 };
 
-/* How far this node itself is behind. */
-struct lag {
-	uint64_t applied; /* at the last look ... */
-	int64_t since_us; /* ... and no more since then, though more was committed; 0: it goes on */
-};
-
 struct cluster {
 	struct cluster_config config;
 	struct identity identity;
-	struct lag lag;
 	int64_t started_us; /* this process began */
 	uint64_t run;       /* random per process; 0 until the first event */
 	bool restarted;     /* the identity is older than this process: promises are forgotten */

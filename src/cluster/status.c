@@ -151,7 +151,7 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 	ret->needed = view_needed(c, raft);
 	ret->storing = storing_voters(c, raft, now_us);
 	ret->parted = links_all_up(c, raft);
-	ret->left_behind = storing_left_behind(c, now_us);
+	ret->left_behind = cluster_left_behind(c);
 	ret->side = side_of(c, ret);
 	ret->configured = (unsigned)(raft->n_members == 0 ? c->config.n_expected : raft->n_voters);
 	ret->quorum_size = c->config.quorum_size;

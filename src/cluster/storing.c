@@ -12,6 +12,7 @@ struct progress {
 	bool disk_short;
 	uint64_t stored;
 	uint64_t commit;
+	uint64_t applied;
 };
 
 static struct progress progress_of(const struct cluster *c, const struct member *m)
@@ -21,9 +22,9 @@ static struct progress progress_of(const struct cluster *c, const struct member 
 
 	if (is_self(c, m))
 		return (struct progress){raft->started, raft->disk_short, raft->last_stored,
-		                         raft->commit};
+		                         raft->commit, raft->last_applied};
 	return (struct progress){said->started && view_in_sight(c, m), said->disk_short,
-	                         said->stored, said->commit};
+	                         said->stored, said->commit, said->applied};
 }
 
 bool storing_is(const struct member *m, int64_t now_us)
@@ -74,28 +75,38 @@ static uint64_t newest_commit(const struct cluster *c)
 	return newest;
 }
 
-static void watch_lag(struct cluster *c)
+/* Who is left behind stays so until it stores again: now and then its memory is sent more. */
+static void watch_lag(const struct cluster *c, struct member *m, uint64_t commit)
 {
-	const uint64_t applied = c->raft->last_applied;
+	const struct progress p = progress_of(c, m);
+	const bool lacks = p.applied == m->applied && p.applied < commit;
+	const bool stays = storing_left_behind(m, c->now_us) && p.stored == m->stored;
 
-	if (applied != c->lag.applied || applied >= newest_commit(c))
-		c->lag.since_us = 0;
-	else if (c->lag.since_us == 0)
-		c->lag.since_us = c->now_us;
-	c->lag.applied = applied;
+	m->applied = p.applied;
+	if (m->unstored_us == 0 || (!lacks && !stays))
+		m->unapplied_us = 0;
+	else if (m->unapplied_us == 0)
+		m->unapplied_us = c->now_us;
 }
 
-bool storing_left_behind(const struct cluster *c, int64_t now_us)
+bool storing_left_behind(const struct member *m, int64_t now_us)
 {
-	return c->n_members > 0 && !storing_is(&c->members[c->self], now_us) &&
-	       c->lag.since_us != 0 && now_us - c->lag.since_us >= LEFT_BEHIND_US;
+	return m->unapplied_us != 0 && now_us - m->unapplied_us >= LEFT_BEHIND_US;
+}
+
+bool cluster_left_behind(const struct cluster *c)
+{
+	return c->n_members > 0 && storing_left_behind(&c->members[c->self], c->now_us);
 }
 
 void storing_advance(struct cluster *c)
 {
-	watch_lag(c);
-	for (size_t i = 0; i < c->n_members; i++)
+	const uint64_t commit = newest_commit(c);
+
+	for (size_t i = 0; i < c->n_members; i++) {
+		watch_lag(c, &c->members[i], commit); /* before the stored index is noted */
 		watch(c, &c->members[i]);
+	}
 }
 
 unsigned storing_voters(const struct cluster *c, const struct raft_view *raft, int64_t now_us)

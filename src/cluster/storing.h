@@ -20,9 +20,9 @@ void storing_advance(struct cluster *c);
 /* True when this member's disk takes entries, as far as is known. */
 bool storing_is(const struct member *m, int64_t now_us);
 
-/* True when this node's disk takes nothing and entries are missing here by now: it cannot answer
- * reads, which wait for them. */
-bool storing_left_behind(const struct cluster *c, int64_t now_us);
+/* True when its disk takes nothing and it lacks entries by now: it cannot answer reads, which wait
+ * for them, and hears of no call that is forwarded to it. */
+bool storing_left_behind(const struct member *m, int64_t now_us);
 
 /* Voters in sight whose disks take entries: a majority of all voters is needed to write. */
 unsigned storing_voters(const struct cluster *c, const struct raft_view *raft, int64_t now_us);

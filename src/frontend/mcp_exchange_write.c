@@ -249,7 +249,8 @@ static bool is_worth(const struct write *w, enum status st)
 {
 	if (st == ST_CLOSED || st == ST_INVALID)
 		return false;
-	return w->type != RECORD_BEGIN || (st != ST_FENCED && w->append.tries < BEGIN_TRIES);
+	return w->type != RECORD_BEGIN ||
+	       (st != ST_FENCED && st != ST_BEHIND && w->append.tries < BEGIN_TRIES);
 }
 
 static void on_appended(struct append *a, enum status st, const struct store_answer *answer)

@@ -34,6 +34,7 @@ static enum client_outcome outcome_of(enum status st, bool read)
 	case ST_OK:
 		return CLIENT_OK;
 	case ST_FENCED:
+	case ST_BEHIND:
 	case ST_CLOSED:
 		return CLIENT_FENCED;
 	case ST_BUSY:

@@ -199,7 +199,7 @@ void core_order(struct core *c, const struct order *order, core_order_cb cb, voi
 	enum status why;
 
 	core_sample(c);
-	if (core_refuses(c, &why)) {
+	if (core_refuses(c, &why) && why != ST_BEHIND) { /* orders need no state */
 		status = malloc(sizeof *status);
 		if (status != NULL)
 			core_status(c, status, &raft);

@@ -142,7 +142,10 @@ bool core_refuses(const struct core *c, enum status *ret_why)
 		*ret_why = ST_CLOSED;
 		return true;
 	default:
-		return false;
+		if (!cluster_left_behind(c->cluster))
+			return false;
+		*ret_why = ST_BEHIND;
+		return true;
 	}
 }
 

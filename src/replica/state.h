@@ -34,8 +34,8 @@ struct state_call {
 	 * request_id); all other fields are set here. Its texts live until the call returns. */
 	struct command_head head;
 	/* ST_OK: answer says what it did. ST_INVALID: `why` says what is wrong with the command.
-	 * ST_FENCED, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE, ST_CLOSED: nothing happened. ST_UNKNOWN:
-	 * it may have. */
+	 * ST_FENCED, ST_BEHIND, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE, ST_CLOSED: nothing happened.
+	 * ST_UNKNOWN: it may have. */
 	void (*done)(struct state_call *c, enum status st, const struct store_answer *answer);
 	const char *why;       /* during done() */
 	const uint8_t *result; /* the same as `answer`, as it came: store_result_decode() */

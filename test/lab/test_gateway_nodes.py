@@ -8,6 +8,7 @@ import signal
 from conversation import ABLE
 from lab import wait_until
 from mcp import CLIENTS, NODE, PORT, conform
+from test_disks import FrozenDisks
 from test_gateway import Gateway, processes, python
 
 import tap
@@ -112,6 +113,31 @@ def test_who_hung_up_is_asked_elsewhere():
         assert any(b"progress" in line for line in dropped)  # it has a record, and goes on without him
         dropped.close()
         assert client.texts(0, "greet") == ["Hello, Ada"]
+
+
+def test_its_disk_is_frozen():
+    """the node with the memory is heard, but its disk takes nothing: it refuses with that reason, and another one takes over"""
+    disks = FrozenDisks(mode="loopback")
+    disks.settings["ERLMCP_MCP_CONFIG"] = os.path.join(disks.directory, "servers.json")
+    with open(disks.settings["ERLMCP_MCP_CONFIG"], "w", encoding="utf-8") as file:
+        json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
+    with disks as lab:
+        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are there")
+        client, frozen = Wanderer(lab), lab.follower()
+        there, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
+        assert client.texts(there, "remember", word="a") == ["a"]
+        lab.stick(frozen)
+
+        def refuses():  # once it has been sent as much as it may keep in memory
+            lab.pour()
+            return "this node's disk takes nothing: ask another node" in str(lab.get(frozen))
+        wait_until(refuses, 60, f"{frozen} refuses")
+        assert client.request(there, "tools/list").status == 503
+        texts = client.texts(other, "remember", word="b")
+        assert texts[0] == "b" and texts[1].startswith('Note: the server "good" began anew'), texts
+        lab.stick(frozen, False)
+        wait_until(lambda: client.is_ready(there), 60, "it has caught up")
+        assert client.texts(there, "remember", word="c") == ["b c"]
 
 
 def test_its_node_is_lost():
