@@ -143,7 +143,7 @@ struct cluster_action {
 	uint64_t raft_id;
 	uint64_t term;
 	uint64_t round;
-	int64_t span_us;    /* PAUSED; a lost MEMBER: it was silent for so long */
+	int64_t span_us;    /* PAUSED; a lost MEMBER: its silence; COUNTDOWN: what is left */
 	unsigned reachable; /* members in sight, self included (RB-008's "Reachable nodes") */
 	unsigned needed;    /* members needed for a majority */
 	struct raft_plan plan;

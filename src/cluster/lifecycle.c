@@ -156,6 +156,7 @@ static struct cluster_action *tell_countdown(struct cluster *c, enum cluster_act
 	why_describe(c, c->raft, c->now_us, CLUSTER_FENCED, why);
 	action->up = up;
 	action->force = c->config.force_shutdown;
+	action->span_us = up ? lifecycle_countdown_end_us(c) - c->now_us : 0;
 	action->reachable = view_reachable(c, c->raft);
 	action->needed = view_needed(c, c->raft);
 	action->text = outbox_text(&c->out, why);

@@ -157,7 +157,9 @@ static void on_paused(struct node *n, const struct core_event *ev)
 
 static void on_countdown(struct node *n, const struct core_event *ev)
 {
-	const long long seconds = n->config->shutdown_delay_ms / 1000;
+	const long long delay = n->config->shutdown_delay_ms / 1000;
+	const long long left = ev->span_us / 1000000;
+	const char *early = left > delay ? ", after the rest of ERLMCP_START_PERIOD" : "";
 
 	/* The countdown begins with the certainty: fenced, and too few members in sight. */
 	if (ev->up)
@@ -171,13 +173,13 @@ static void on_countdown(struct node *n, const struct core_event *ev)
 	else if (n->config->force_shutdown)
 		log_line(n->log, LOG_WARNING,
 		         "Minority countdown: this node stops in %lld s unless the "
-		         "network heals (SHUTDOWN_DELAY=%lld)",
-		         seconds, seconds);
+		         "network heals (SHUTDOWN_DELAY=%lld%s)",
+		         left, delay, early);
 	else
 		log_line(n->log, LOG_INFO,
 		         "Minority countdown (dry run): FORCE_SHUTDOWN=false, this node "
-		         "would stop in %lld s (SHUTDOWN_DELAY=%lld)",
-		         seconds, seconds);
+		         "would stop in %lld s (SHUTDOWN_DELAY=%lld%s)",
+		         left, delay, early);
 	n->countdown_over = false;
 	record(n, "countdown", ev);
 }

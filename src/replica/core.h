@@ -51,7 +51,7 @@ struct core_event {
 	bool up;
 	bool force; /* SHUTDOWN: the node stops; a lost MEMBER: its process is dead */
 	int level;
-	int64_t span_us; /* PAUSED; a lost MEMBER: it was silent for so long */
+	int64_t span_us; /* PAUSED; a lost MEMBER: its silence; COUNTDOWN: what is left */
 	int64_t work_us; /* PAUSED: so much of it went into what the step before wanted done */
 	unsigned reachable;
 	unsigned needed;

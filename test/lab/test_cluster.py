@@ -296,7 +296,7 @@ def test_countdown_aborted():
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="30") as c:
         victim = c.leader()
         c.isolate(victim)
-        wait_until(lambda: victim.log.grep("countdown"), PATIENCE_S, "the countdown began")
+        wait_until(lambda: victim.log.grep(r"stops in 30 s .*SHUTDOWN_DELAY=30\)"), PATIENCE_S, "the countdown began")
         c.heal()
         wait_until(lambda: victim.log.grep("countdown aborted"), PATIENCE_S,
                    "the countdown is aborted")
@@ -315,6 +315,8 @@ def test_early_riser():
         wait_until(lambda: first.state() in ("syncing", "fenced"), PATIENCE_S, f"{first} is up")
         c.pass_time(6)  # twice the delay
         assert first.running() and not first.serving()
+        wait_until(lambda: first.log.grep(r"stops in \d\d s .*SHUTDOWN_DELAY=3, after the rest of ERLMCP_START_PERIOD"),
+                   PATIENCE_S, "the log counts the start period")
         for node in c.others(first):
             node.start()
         c.all_show(5)
