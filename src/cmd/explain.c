@@ -179,14 +179,17 @@ static void clocks(const struct page *p)
 static void disk(const struct page *p)
 {
 	const json_t *d = in(p->status, "disk");
-	const double mib = 1024.0 * 1024.0;
+	char space[96] = "free space not known";
+	char sizes[2][32];
 	char line[1400];
 
-	(void)snprintf(line, sizeof line,
-	               "%s: %.0f MiB of %.0f MiB free%s; stored %lld, committed "
-	               "%lld",
-	               page_text(d, "path"), (double)page_integer(d, "free_bytes") / mib,
-	               (double)page_integer(d, "all_bytes") / mib,
+	if (json_is_integer(in(d, "free_bytes")))
+		(void)snprintf(
+		    space, sizeof space, "%s of %s free",
+		    page_bytes_of((double)page_integer(d, "free_bytes"), sizes[0], sizeof sizes[0]),
+		    page_bytes_of((double)page_integer(d, "all_bytes"), sizes[1], sizeof sizes[1]));
+	(void)snprintf(line, sizeof line, "%s: %s%s; stored %lld, committed %lld",
+	               page_text(d, "path"), space,
 	               page_truth(d, "full")    ? " (a majority has no space in reserve: writes "
 	                                          "are refused)"
 	               : page_truth(d, "short") ? " (no space in reserve)"

@@ -20,6 +20,11 @@ def text(node, *words, code=None):
     return done.stdout
 
 
+def prose(node, *words):
+    """The same in one line."""
+    return " ".join(text(node, *words).split())
+
+
 def member(status, node):
     """What the answering node knows of that one; it may not have said anything yet."""
     found = next(one for one in status["members"] if one["name"] == node.name)
@@ -41,6 +46,7 @@ def test_an_alarm_of_one_is_seen_at_all():
             shown = text(node, "cluster", "status")
             assert re.search(rf"^ \d!{victim.name} ", shown, re.M), shown
             assert shown.count("ALARM disk full") == 1, shown
+        wait_until(lambda: re.search(r" kB of 1\d\d MB free", prose(victim, "explain")), 60, "explain has the size")
         c.make_room(victim)
         for node in c.nodes:
             wait_until(lambda asked=node: member(asked.status(), victim)["said"]["n_alarms"] == 0, 60,
@@ -61,6 +67,8 @@ def test_a_data_directory_that_vanishes():
                        f"{victim} counts for nothing that is stored")
         ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
         assert ready.startswith("not ready: data_directory_gone"), ready
+        other = c.others(victim)[0]
+        wait_until(lambda: "free space not known" in prose(other, "explain", victim.name), 60, "no size is made up")
         victim.restart()
         c.all_show(7)
         c.wait_all_see_all()
