@@ -19,7 +19,8 @@ struct asking {
 	struct whatif_question q;
 	struct whatif_cut cut;
 	struct whatif_answer answer;
-	bool live; /* the settings and members are those of a running node */
+	bool live;     /* the settings and members are those of a running node */
+	bool minority; /* which has too few in sight to know how the others are */
 };
 
 /* --- The question -------------------------------------------------------------------- */
@@ -99,6 +100,7 @@ static bool take_live(struct asking *a, const struct buf *json)
 			a->q.leader_id = v->id;
 	}
 	take_present(&a->q, json_object_get(all, "members"));
+	a->minority = page_integer(all, "reachable") < page_integer(all, "needed");
 	json_decref(all);
 	a->live = true;
 	return a->q.n > 0;
@@ -147,16 +149,21 @@ static const char *name_of(const struct asking *a, size_t at)
 	return a->q.members[at].name;
 }
 
-static const char *word_of(const struct whatif_node *n)
+/* Who is not heard is played as dead, and may only be cut off. */
+static const char *word_of(const struct asking *a, size_t at)
 {
-	return n->dead ? "dead" : cluster_state_name(n->now.state);
+	const struct whatif_node *n = &a->answer.nodes[at];
+
+	if (n->dead)
+		return a->cut.dead[at] ? "dead" : "away";
+	return cluster_state_name(n->now.state);
 }
 
 static void say_node(const struct page *p, const struct asking *a, size_t at)
 {
 	const struct whatif_node *n = &a->answer.nodes[at];
 	const char *role = n->leads ? "leader" : a->q.members[at].voter ? "voter" : "standby";
-	const char *word = word_of(n);
+	const char *word = word_of(a, at);
 	char when[32] = "-";
 	char sight[32];
 
@@ -263,7 +270,7 @@ static void say_present(const struct page *p, const struct asking *a)
 {
 	for (size_t i = 0; i < a->q.n; i++) {
 		if (a->q.now.dead[i])
-			buf_printf(p->b, "%s is away now.\n", name_of(a, i));
+			buf_printf(p->b, "%s is away now: down or cut off.\n", name_of(a, i));
 		else if (a->q.unstored[i])
 			buf_printf(p->b, "%s stores nothing now.\n", name_of(a, i));
 		for (size_t j = 0; j < a->q.n; j++) {
@@ -288,6 +295,9 @@ static void answer_text(const struct page *p, const struct asking *a)
 {
 	char when[32];
 
+	if (a->minority)
+		buf_printf(p->b, "This node has too few in sight to know. If those that it does "
+		                 "not hear are up:\n");
 	say_verdict(p, a);
 	buf_printf(p->b, "\n%s after the cut:\n",
 	           page_span_of((double)a->answer.at_us / 1000, when, sizeof when));
@@ -327,11 +337,11 @@ static json_t *node_json(const struct asking *a, size_t at)
 
 	if (n->dead)
 		return json_pack("{s:s, s:b, s:s}", "name", name_of(a, at), "voter",
-		                 a->q.members[at].voter, "state", "dead");
+		                 a->q.members[at].voter, "state", word_of(a, at));
 	return json_pack(
 	    "{s:s, s:b, s:s, s:b, s:s, s:s, s:i, s:i, s:o, s:o, s:o, s:o, s:o}", "name",
-	    name_of(a, at), "voter", a->q.members[at].voter, "state", word_of(n), "leads", n->leads,
-	    "cause", cause_text(n->now.cause)->word, "why", n->now.why, "reachable",
+	    name_of(a, at), "voter", a->q.members[at].voter, "state", word_of(a, at), "leads",
+	    n->leads, "cause", cause_text(n->now.cause)->word, "why", n->now.why, "reachable",
 	    (int)n->now.reachable, "needed", (int)n->now.needed, "reaches", reaches(a, n),
 	    "fenced_after_ms", ms_of(n->fenced_us), "led_after_ms", ms_of(n->led_us),
 	    "countdown_left_ms", ms_of(n->now.countdown_left_us), "leave",
@@ -346,13 +356,13 @@ static int print_json(const struct asking *a)
 
 	for (size_t i = 0; i < a->answer.n; i++)
 		(void)json_array_append_new(nodes, node_json(a, i));
-	root =
-	    json_pack("{s:i, s:b, s:b, s:b, s:o, s:i, s:o, s:o}", "version", 1, "live", a->live,
-	              "survives", leader >= 0, "writes", a->answer.writes, "leader",
-	              leader < 0 ? json_null() : json_string(name_of(a, (size_t)leader)), "serving",
-	              (int)serving(a), "standby",
-	              a->answer.stand_in[0] == '\0' ? json_null() : json_string(a->answer.stand_in),
-	              "nodes", nodes);
+	root = json_pack(
+	    "{s:i, s:b, s:b, s:b, s:b, s:o, s:i, s:o, s:o}", "version", 1, "live", a->live,
+	    "minority", a->minority, "survives", leader >= 0, "writes", a->answer.writes, "leader",
+	    leader < 0 ? json_null() : json_string(name_of(a, (size_t)leader)), "serving",
+	    (int)serving(a), "standby",
+	    a->answer.stand_in[0] == '\0' ? json_null() : json_string(a->answer.stand_in), "nodes",
+	    nodes);
 	if (root == NULL)
 		return CLI_FAILED;
 	(void)json_dumpf(root, stdout, JSON_COMPACT);

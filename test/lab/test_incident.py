@@ -93,6 +93,12 @@ def test_whatif_foretells():
         for node in lab.nodes:
             lab.wait_until(lambda node=node: node.state() == foretold[node.name], 60,
                            f"{node} is {foretold[node.name]}")
+        # Who is not heard is not known to be dead, nor to be up.
+        other, third = lab.others(leader)
+        wanted = {leader.name: "away", other.name: "fenced", third.name: "dead"}
+        lab.wait_until(lambda: states(answer(other, "whatif", f"-{third.name}")) == wanted, 60, f"{leader} is away")
+        lab.wait_until(lambda: "too few in sight to know" in admin(leader, "whatif", f"-{leader.name}"), 60,
+                       f"{leader} says that it guesses")
         lab.heal()
         lab.wait_all_see_all(timeout=60)
 
