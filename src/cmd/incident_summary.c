@@ -10,8 +10,6 @@
 #include "cmd/incident.h"
 #include "cmd/page.h"
 
-#define COOKIE_ALARM "wrong cookie" /* how its text begins */
-
 enum { BEFORE_US = 2000000 }; /* a cause is recorded so much sooner at most */
 
 /* --- When ---------------------------------------------------------------------------- */
@@ -35,6 +33,11 @@ static bool is_served(const struct incident_troubles *t, size_t n)
 			return true;
 	}
 	return false;
+}
+
+static bool is_serving(const char *state)
+{
+	return strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0;
 }
 
 static int find(const struct incident *s, const char *name)
@@ -62,7 +65,7 @@ static void advance(const struct incident *s, struct incident_troubles *t,
 		return;
 	node->runs = strcmp(to, "stopped") != 0;
 	node->well = strcmp(to, "serving") == 0;
-	node->serves = node->well || strcmp(to, "degraded") == 0;
+	node->serves = is_serving(to);
 }
 
 /* Its causes may stand in front of the event at. */
@@ -147,6 +150,10 @@ struct part {
 	unsigned missed_by; /* other nodes, a bit each */
 	bool dead;          /* its process ended, said its system */
 	bool cookie;        /* it had another one than the others */
+	bool told;          /* its own record has something of this time */
+	bool empty;         /* it started without data */
+	bool admitted;      /* ... a leader took it in */
+	bool fetched;       /* ... and it served */
 	bool stops;
 	bool starts;
 	int64_t paused_us;
@@ -174,20 +181,35 @@ static void take_member(const struct incident *s, struct account *a, const struc
 		a->from_us = since_us;
 }
 
+static bool is_raised(const struct incident_event *e, const char *subject)
+{
+	return incident_int_of(e, "up") != 0 &&
+	       strncmp(incident_text_of(e, "why"), subject, strlen(subject)) == 0;
+}
+
 /* Of this node, or of one that it is in touch with. */
 static void take_alarm(const struct incident *s, struct account *a, const struct incident_event *e)
 {
 	const int peer = find(s, incident_text_of(e, "peer"));
 
-	if (peer >= 0 && incident_int_of(e, "up") != 0 &&
-	    strncmp(incident_text_of(e, "why"), COOKIE_ALARM, sizeof COOKIE_ALARM - 1) == 0)
+	if (peer >= 0 && is_raised(e, "wrong cookie"))
 		a->parts[peer].cookie = true;
+	a->lost |= is_raised(e, "recovered") || is_raised(e, "majority of disks lost");
+}
+
+static void take_change(const struct incident *s, struct account *a, const struct incident_event *e)
+{
+	const int peer = find(s, incident_text_of(e, "peer"));
+
+	if (peer >= 0)
+		a->parts[peer].admitted = a->parts[peer].empty;
 }
 
 static void take(const struct incident *s, struct account *a, const struct incident_event *e)
 {
 	struct part *p = &a->parts[e->node];
 
+	p->told = true;
 	if (incident_is(e, "member")) {
 		take_member(s, a, e);
 	} else if (incident_is(e, "stop")) {
@@ -197,6 +219,11 @@ static void take(const struct incident *s, struct account *a, const struct incid
 			a->from_us = e->at_us;
 	} else if (incident_is(e, "start")) {
 		p->starts = true;
+		p->empty |= incident_int_of(e, "empty") != 0;
+	} else if (incident_is(e, "change")) {
+		take_change(s, a, e);
+	} else if (incident_is(e, "state")) {
+		p->fetched |= p->admitted && is_serving(incident_text_of(e, "to"));
 	} else if (incident_is(e, "paused") && incident_int_of(e, "span_us") > p->paused_us) {
 		p->paused_us = incident_int_of(e, "span_us");
 	} else if (incident_is(e, "leader") &&
@@ -243,15 +270,19 @@ static bool tell_part(const struct incident *s, size_t at, const struct part *p,
 	else if (p->dead || (p->starts && missed))
 		buf_printf(b, "the process of %s ended%s", name,
 		           p->starts ? " and was started again" : "");
+	else if (p->empty)
+		buf_printf(b, "%s started", name);
 	else if (p->paused_us > 0)
 		buf_printf(b, "%s was paused for %s", name,
 		           page_span_of((double)p->paused_us / 1000, span, sizeof span));
 	else if (missed)
-		buf_printf(b, "%s was cut off", name);
+		buf_printf(b, "%s was %s", name, p->told ? "cut off" : "not heard");
 	else if (p->cookie)
 		buf_printf(b, "%s was refused", name);
 	else
 		return false;
+	if (p->empty)
+		buf_printf(b, " with an empty disk%s", p->fetched ? ", and fetched the state" : "");
 	if (p->cookie)
 		buf_printf(b, ", with another cookie than the others");
 	return true;
@@ -322,13 +353,16 @@ static void tell_service(const struct incident *s, const struct incident_trouble
 		           page_span_of((double)t->unserved_us / 1000, span, sizeof span));
 }
 
-static bool all_told(const struct incident *s)
+/* Of who was missed and tells nothing of that time nobody knows what became of its disk. */
+static bool is_all_kept(const struct incident *s, const struct account *a)
 {
 	for (size_t i = 0; i < s->n_nodes; i++) {
-		if (s->nodes[i].n_events == 0)
+		const struct part *p = &a->parts[i];
+
+		if (s->nodes[i].n_events == 0 || p->empty || (p->missed_by != 0 && !p->told))
 			return false;
 	}
-	return true;
+	return !a->lost;
 }
 
 void incident_tell_trouble(const struct incident *s, struct incident_trouble *t, struct buf *b)
@@ -360,6 +394,6 @@ void incident_tell_trouble(const struct incident *s, struct incident_trouble *t,
 	}
 	buf_printf(b, "; all served again after %s",
 	           page_span_of((double)(t->to_us - a.from_us) / 1000, span, sizeof span));
-	if (all_told(s) && !a.lost)
+	if (is_all_kept(s, &a))
 		buf_printf(b, "; nothing lost");
 }

@@ -310,6 +310,7 @@ void node_log_start(struct node *n)
 	recorder_text(n->recorder, "version", ERLMCP_VERSION);
 	recorder_text(n->recorder, "node", n->config->node_name);
 	recorder_int(n->recorder, "boot", (int64_t)id->boot);
+	recorder_int(n->recorder, "empty", id->state == IDENTITY_EMPTY);
 	recorder_end(n->recorder);
 }
 

@@ -72,6 +72,7 @@ def test_a_data_directory_that_vanishes():
         victim.restart()
         c.all_show(7)
         c.wait_all_see_all()
+        wait_until(lambda: "with an empty disk, and fetched the state" in prose(other, "timeline"), 60, "the loss is told")
 
 
 def test_large_packets_vanish():

@@ -278,6 +278,35 @@ TEST(who_has_asked_nobody_else_does_not_say_that_nobody_served)
 	incident_close(&s);
 }
 
+#define EVENT(s, name, fields) "{\"event\":\"" name "\"," AT(s) "," fields "}\n"
+
+static void assert_summary(const struct incident *s, const char *part)
+{
+	struct buf b;
+
+	buf_init(&b, 1 << 20);
+	incident_json(s, false, &b);
+	if (strstr(buf_text(&b), part) == NULL)
+		fail_msg("%s is not in %s", part, strstr(buf_text(&b), "\"summary\""));
+	buf_close(&b);
+}
+
+TEST(a_lost_disk_is_told_and_nothing_is_made_up_of_the_time_before)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", STARTS SERVES(2) MISSES(10, "c") SERVES(11) MISSES(20, "c"));
+	add(&s, "a", EVENT(23, "change", "\"peer\":\"c\"") SERVES(24));
+	add(&s, "b", STARTS SERVES(2) MISSES(10, "c") SERVES(11) MISSES(20, "c") SERVES(24));
+	add(&s, "c", EVENT(22, "start", "\"empty\":1") SERVES(25));
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_summary(&s, "\"c was not heard; all served again after 1.2 s\"");
+	assert_summary(&s, "started again with an empty disk, and fetched the state; all served "
+	                   "again after 5.2 s\"");
+	incident_close(&s);
+}
+
 /* `cluster status` numbers members so, too. */
 TEST(nodes_are_numbered_by_name)
 {
@@ -325,6 +354,7 @@ int main(void)
 	    cmocka_unit_test(text_fits_eighty_columns_and_a_page_escapes_what_it_shows),
 	    cmocka_unit_test(each_trouble_is_one_sentence),
 	    cmocka_unit_test(who_has_asked_nobody_else_does_not_say_that_nobody_served),
+	    cmocka_unit_test(a_lost_disk_is_told_and_nothing_is_made_up_of_the_time_before),
 	    cmocka_unit_test(nodes_are_numbered_by_name),
 	    cmocka_unit_test(a_shutdown_that_was_a_dry_run_is_told_as_one),
 	};
