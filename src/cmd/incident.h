@@ -112,6 +112,7 @@ struct incident_standing {
 	bool ending; /* it was told to stop: what it says until its next start is of no account */
 	bool well;   /* serving, with everybody in sight */
 	bool serves; /* perhaps without some */
+	bool waits;  /* what it has stored is not committed */
 };
 
 /* How far incident_trouble() is; zeroed: at the beginning. */
@@ -127,6 +128,9 @@ struct incident_trouble {
 	int64_t from_us;
 	int64_t to_us;
 	int64_t unserved_us; /* of these nobody served */
+	int64_t waited_us;   /* of these writes waited at a node that served */
+	bool unserved;       /* at its last event nobody serves */
+	bool waiting;        /* ... writes wait */
 	bool founding;       /* nobody had served before */
 	bool over;
 };

@@ -1,8 +1,9 @@
 /* What went wrong, a sentence each time: for a ticket.
  *
- * A trouble begins when a node does not serve in a whole cluster any more, and ends when all that
- * run do again. What it was is told by who was missed by most others, and by what that one recorded
- * itself: that it stopped, was started anew, or was paused. What is left is a cut. */
+ * A trouble begins when a node does not serve in a whole cluster any more, or writes wait, and ends
+ * when all that run are well again. What it was is told by who was missed by most others, and by
+ * what that one recorded itself: that it stopped, was started anew, or was paused. What is left is
+ * a cut. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +20,7 @@ static bool is_whole(const struct incident_troubles *t, size_t n)
 	bool any = false;
 
 	for (size_t i = 0; i < n; i++) {
-		if (t->nodes[i].runs && !t->nodes[i].well)
+		if (t->nodes[i].runs && (!t->nodes[i].well || t->nodes[i].waits))
 			return false;
 		any |= t->nodes[i].runs;
 	}
@@ -30,6 +31,15 @@ static bool is_served(const struct incident_troubles *t, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (t->nodes[i].serves)
+			return true;
+	}
+	return false;
+}
+
+static bool is_waiting(const struct incident_troubles *t, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (t->nodes[i].waits)
 			return true;
 	}
 	return false;
@@ -61,6 +71,8 @@ static void advance(const struct incident *s, struct incident_troubles *t,
 		                                   .ending = incident_is(e, "stop")};
 	if (incident_is(e, "member") && incident_int_of(e, "dead") != 0 && peer >= 0)
 		t->nodes[peer] = (struct incident_standing){0};
+	if (incident_is(e, "writes") && !node->ending)
+		node->waits = incident_int_of(e, "up") == 0;
 	if (!incident_is(e, "state") || node->ending)
 		return;
 	node->runs = strcmp(to, "stopped") != 0;
@@ -101,13 +113,29 @@ static void begin(const struct incident *s, struct incident_troubles *t)
 	}
 }
 
+/* The time up to this event. That writes wait is recorded when they have for a while. */
+static void measure(const struct incident *s, const struct incident_troubles *t,
+                    const struct incident_event *e, struct incident_trouble *one)
+{
+	const bool waiting = is_waiting(t, s->n_nodes);
+
+	if (one->unserved)
+		one->unserved_us += e->at_us - one->to_us;
+	if (one->waiting)
+		one->waited_us += e->at_us - one->to_us;
+	else if (waiting)
+		one->waited_us += incident_int_of(e, "span_us");
+	one->unserved = !is_served(t, s->n_nodes);
+	one->waiting = waiting;
+	one->to_us = e->at_us;
+}
+
 bool incident_trouble(const struct incident *s, struct incident_troubles *t,
                       struct incident_trouble *ret)
 {
 	struct incident_trouble one = {0};
 	bool open;
 	const size_t after = t->at;
-	int64_t dark_us = -1; /* nobody serves since then */
 
 	if (t->at == s->n_events)
 		return false;
@@ -125,19 +153,11 @@ bool incident_trouble(const struct incident *s, struct incident_troubles *t,
 			one.first = first_of(s, after, t->at);
 		open |= !whole;
 		one.over = open && whole;
-		one.to_us = e->at_us;
-		if (dark_us >= 0 && is_served(t, s->n_nodes))
-			one.unserved_us += e->at_us - dark_us;
-		if (is_served(t, s->n_nodes))
-			dark_us = -1;
-		else if (dark_us < 0)
-			dark_us = e->at_us;
+		measure(s, t, e, &one);
 	}
 	one.end = t->at;
 	if (!open)
 		return false;
-	if (dark_us >= 0)
-		one.unserved_us += one.to_us - dark_us;
 	one.from_us = s->events[one.first].at_us;
 	*ret = one;
 	return true;
@@ -165,7 +185,8 @@ struct account {
 	int64_t from_us; /* the first sign: a silence counts from its beginning */
 	size_t leader;   /* who led in the end; n_nodes: nobody was elected */
 	int64_t led_us;
-	bool lost; /* a disk, or what was on it */
+	bool waited; /* writes did */
+	bool lost;   /* a disk, or what was on it */
 };
 
 static void take_member(const struct incident *s, struct account *a, const struct incident_event *e)
@@ -220,6 +241,10 @@ static void take(const struct incident *s, struct account *a, const struct incid
 	} else if (incident_is(e, "start")) {
 		p->starts = true;
 		p->empty |= incident_int_of(e, "empty") != 0;
+	} else if (incident_is(e, "writes")) {
+		a->waited = true;
+		if (a->from_us == 0)
+			a->from_us = e->at_us - incident_int_of(e, "span_us");
 	} else if (incident_is(e, "change")) {
 		take_change(s, a, e);
 	} else if (incident_is(e, "state")) {
@@ -330,7 +355,7 @@ static void tell_parts(const struct incident *s, const struct account *a, struct
 			           s->nodes[i].name);
 	}
 	if (!any)
-		buf_printf(b, "a node did not serve");
+		buf_printf(b, a->waited ? "too few members stored" : "a node did not serve");
 }
 
 static void tell_service(const struct incident *s, const struct incident_trouble *t,
@@ -347,10 +372,17 @@ static void tell_service(const struct incident *s, const struct incident_trouble
 		    page_span_of((double)(a->led_us - a->from_us) / 1000, span, sizeof span));
 	if (t->unserved_us > 0)
 		buf_printf(b,
-		           silent * 2 > s->n_nodes ? "; not served here for %s, the others did not "
-		                                     "answer and may have served"
-		                                   : "; nobody served for %s",
+		           silent * 2 > s->n_nodes
+		               ? "; not served here for %s%s, the others did not "
+		                 "answer and may have served"
+		               : "; nobody served for %s%s",
+		           t->unserved ? "at least " : "",
 		           page_span_of((double)t->unserved_us / 1000, span, sizeof span));
+	if (t->waiting)
+		buf_printf(b, "; writes still wait");
+	else if (t->waited_us > 0)
+		buf_printf(b, "; writes waited for %s",
+		           page_span_of((double)t->waited_us / 1000, span, sizeof span));
 }
 
 /* Of who was missed and tells nothing of that time nobody knows what became of its disk. */

@@ -18,6 +18,7 @@
 #include "io/net.h"
 #include "io/notify.h"
 #include "metrics/metrics.h"
+#include "node/commit_watch.h"
 #include "node/data_watch.h"
 #include "node/host_figures.h"
 #include "node/http_watch.h"
@@ -93,6 +94,7 @@ struct node {
 	int64_t paused_ms;  /* the last time that the process did not run; 0: none */
 	int64_t resumed_us; /* when that ended */
 	struct peer_states peer_states;
+	struct commit_watch commits;
 	int64_t started_us;                /* CLOCK_BOOTTIME */
 	int64_t served_us;                 /* first time this process served; 0: not yet */
 	struct explain_decision *decision; /* the last one, owned; NULL: none yet */

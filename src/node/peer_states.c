@@ -30,6 +30,7 @@ void node_record_peers(struct node *n, int64_t now_us)
 		return;
 	p->looked_us = now_us;
 	core_status(n->core, &n->seen.cluster, &n->seen.raft);
+	commit_watch_look(n, now_us);
 	for (size_t i = 0; i < n->seen.cluster.n_members; i++) {
 		const struct member_status *m = &n->seen.cluster.members[i];
 		struct peer_state *known = m->self || !m->heard ? NULL : state_of(p, m);

@@ -47,7 +47,15 @@ def test_an_alarm_of_one_is_seen_at_all():
             assert re.search(rf"^ \d!{victim.name} ", shown, re.M), shown
             assert shown.count("ALARM disk full") == 1, shown
         wait_until(lambda: re.search(r" kB of 1\d\d MB free", prose(victim, "explain")), 60, "explain has the size")
+        # Without one more member writes wait.
+        leader = c.leader()
+        away = c.others(victim, leader)[0]
+        away.stop()
+        wait_until(lambda: c.put(leader, 1) != "ok" and re.search("writes still wait|nobody served for at least", prose(leader, "timeline")),
+                   60, "the timeline tells that, or of an election that has come between")
         c.make_room(victim)
+        away.start()
+        c.wait_all_see_all()
         for node in c.nodes:
             wait_until(lambda asked=node: member(asked.status(), victim)["said"]["n_alarms"] == 0, 60,
                        f"{node} knows that the alarm is over")

@@ -273,7 +273,7 @@ TEST(who_has_asked_nobody_else_does_not_say_that_nobody_served)
 	assert_true(incident_node(&s, "b") >= 0);
 	assert_trouble(&s,
 	               "c stopped (SIGTERM) and came back, with another cookie than the others; "
-	               "not served here for 3.0 s, the others did not answer and may have "
+	               "not served here for at least 3.0 s, the others did not answer and may have "
 	               "served; not over yet");
 	incident_close(&s);
 }
@@ -304,6 +304,20 @@ TEST(a_lost_disk_is_told_and_nothing_is_made_up_of_the_time_before)
 	assert_summary(&s, "\"c was not heard; all served again after 1.2 s\"");
 	assert_summary(&s, "started again with an empty disk, and fetched the state; all served "
 	                   "again after 5.2 s\"");
+	incident_close(&s);
+}
+
+#define WRITES(s, up) EVENT(s, "writes", "\"span_us\":1000000,\"up\":" #up)
+
+TEST(writes_that_wait_are_a_trouble_though_all_serve)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", STARTS SERVES(2) WRITES(10, 0) WRITES(15, 1) WRITES(30, 0));
+	assert_trouble(&s, "too few members stored; writes waited for 6.0 s; all served again "
+	                   "after 6.0 s; nothing lost");
+	assert_summary(&s, "writes still wait; not over yet");
 	incident_close(&s);
 }
 
@@ -355,6 +369,7 @@ int main(void)
 	    cmocka_unit_test(each_trouble_is_one_sentence),
 	    cmocka_unit_test(who_has_asked_nobody_else_does_not_say_that_nobody_served),
 	    cmocka_unit_test(a_lost_disk_is_told_and_nothing_is_made_up_of_the_time_before),
+	    cmocka_unit_test(writes_that_wait_are_a_trouble_though_all_serve),
 	    cmocka_unit_test(nodes_are_numbered_by_name),
 	    cmocka_unit_test(a_shutdown_that_was_a_dry_run_is_told_as_one),
 	};
