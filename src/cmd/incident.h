@@ -23,6 +23,7 @@
 enum {
 	INCIDENT_NODES_MAX = 32,      /* members, and those that were */
 	INCIDENT_EVENTS_MAX = 400000, /* 32 recorders of two files each */
+	INCIDENT_ALARMS_MAX = 20,     /* a ticket holds no more */
 	INCIDENT_TURN_US = 50000,     /* what happens is recorded at the end of a turn of the node's
 	                              loop:     its effects elsewhere may be recorded so much sooner */
 };
@@ -140,6 +141,26 @@ bool incident_trouble(const struct incident *s, struct incident_troubles *t,
                       struct incident_trouble *ret);
 /* In a sentence. from_us becomes that of its first sign. */
 void incident_tell_trouble(const struct incident *s, struct incident_trouble *t, struct buf *b);
+
+#define INCIDENT_STANDS INT64_MAX
+
+struct incident_alarm {
+	const char *why; /* borrowed from the story */
+	unsigned nodes;  /* that raised it, a bit each */
+	unsigned times;  /* it came, when no node had it */
+	int64_t from_us;
+	int64_t to_us; /* INCIDENT_STANDS: a node that was asked has it still */
+	bool over;     /* at to_us; else the record of a process that had it ends there */
+};
+
+struct incident_alarms {
+	struct incident_alarm list[INCIDENT_ALARMS_MAX];
+	size_t n;
+	bool more; /* earlier ones are left out */
+};
+
+/* incident_alarms.c: those that stood in the time that is shown. */
+void incident_alarms(const struct incident *s, struct incident_alarms *ret);
 
 /* incident_clock.c: at_us and error_us of all events. */
 CHECKED enum status incident_map(struct incident *s);

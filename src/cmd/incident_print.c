@@ -145,33 +145,59 @@ static void print_events(const struct incident *s, const struct page *p)
 	}
 }
 
-static bool is_told(const char *const *told, size_t n, const char *why)
+static void print_dated(const struct page *p, int64_t wall_ms, struct buf *words)
 {
-	while (n > 0 && strcmp(told[n - 1], why) != 0)
-		n--;
-	return n > 0;
+	char when[STAMP_MAX];
+
+	stamp(wall_ms, when);
+	buf_printf(p->b, "%s", when);
+	page_sentence(p, buf_text(words) == NULL ? "(too long)" : buf_text(words), SUMMARY_INDENT,
+	              1);
 }
 
-/* All may have served, and clients have suffered. What several nodes say is said once. */
+static void tell_alarm(const struct incident *s, const struct incident_alarm *a, struct buf *b)
+{
+	const char *between = " (at ";
+	char end[STAMP_MAX] = "";
+	char span[32];
+
+	buf_printf(b, "ALARM %s", a->why);
+	for (size_t i = 0; i < s->n_nodes; i++) {
+		if ((a->nodes & 1U << i) == 0)
+			continue;
+		buf_printf(b, "%s%s", between, s->nodes[i].name);
+		between = ", ";
+	}
+	if (a->times > 1)
+		buf_printf(b, "; %u times", a->times);
+	if (a->to_us == INCIDENT_STANDS) {
+		buf_printf(b, "; not over yet)");
+		return;
+	}
+	stamp(incident_wall_ms(s, a->to_us), end);
+	if (a->over)
+		buf_printf(b, "; over at %s, after %s)", end + DAY,
+		           page_span_of((double)(a->to_us - a->from_us) / 1000, span, sizeof span));
+	else
+		buf_printf(b, "; not over at %s, where the record of that process ends)",
+		           end + DAY);
+}
+
+/* All may have served, and clients have suffered. */
 static void print_alarms(const struct incident *s, const struct page *p)
 {
-	const char *told[TROUBLES_MAX];
-	size_t n = 0;
+	struct incident_alarms all;
 
-	for (size_t i = 0; i < s->n_events && n < TROUBLES_MAX; i++) {
-		const struct incident_event *e = &s->events[i];
-		const char *why = incident_text_of(e, "why");
-		char when[STAMP_MAX];
-		char text[LINE_MAX_BYTES];
+	incident_alarms(s, &all);
+	if (all.n > 0)
+		buf_printf(p->b, all.more ? "\nEarlier alarms are left out: --all\n" : "\n");
+	for (size_t i = 0; i < all.n; i++) {
+		struct buf words;
 
-		if (!incident_is(e, "alarm") || incident_int_of(e, "up") == 0 ||
-		    incident_wall_ms(s, e->at_us) < s->since_ms || is_told(told, n, why))
-			continue;
-		stamp(incident_wall_ms(s, e->at_us), when);
-		(void)snprintf(text, sizeof text, "ALARM %s", why);
-		buf_printf(p->b, "%s%s", n == 0 ? "\n" : "", when);
-		page_sentence(p, text, SUMMARY_INDENT, 1);
-		told[n++] = why;
+		buf_init(&words, LINE_MAX_BYTES);
+		tell_alarm(s, &all.list[i], &words);
+		print_dated(p, incident_wall_ms(s, all.list[i].from_us), &words);
+		buf_close(&words);
 	}
 }
 
@@ -189,17 +215,13 @@ static void print_summary(const struct incident *s, const struct page *p, bool a
 	if (n > TROUBLES_MAX && !all)
 		buf_printf(p->b, "%zu earlier ones are left out: --all\n", n - TROUBLES_MAX);
 	for (at = (struct incident_troubles){0}; incident_trouble(s, &at, &t);) {
-		char when[STAMP_MAX];
 		struct buf words;
 
 		if (incident_wall_ms(s, t.to_us) < s->since_ms || (++i + TROUBLES_MAX <= n && !all))
 			continue;
 		buf_init(&words, LINE_MAX_BYTES);
 		incident_tell_trouble(s, &t, &words);
-		stamp(incident_wall_ms(s, t.from_us), when);
-		buf_printf(p->b, "%s", when);
-		page_sentence(p, buf_text(&words) == NULL ? "(too long)" : buf_text(&words),
-		              SUMMARY_INDENT, 1);
+		print_dated(p, incident_wall_ms(s, t.from_us), &words);
 		buf_close(&words);
 	}
 }
@@ -286,6 +308,14 @@ static json_t *takeovers_json(const struct incident *s)
 	return list;
 }
 
+static json_t *dated_json(const struct incident *s, int64_t from_us, int64_t to_us, bool over,
+                          struct buf *words)
+{
+	return json_pack("{s:I, s:o, s:s*}", "from_ms", (json_int_t)incident_wall_ms(s, from_us),
+	                 "to_ms", over ? json_integer(incident_wall_ms(s, to_us)) : json_null(),
+	                 "text", buf_text(words));
+}
+
 static json_t *summary_json(const struct incident *s)
 {
 	struct incident_troubles at = {0};
@@ -299,12 +329,26 @@ static json_t *summary_json(const struct incident *s)
 			continue;
 		buf_reset(&words);
 		incident_tell_trouble(s, &t, &words);
-		(void)json_array_append_new(
-		    list,
-		    json_pack("{s:I, s:o, s:s*}", "from_ms",
-		              (json_int_t)incident_wall_ms(s, t.from_us), "to_ms",
-		              t.over ? json_integer(incident_wall_ms(s, t.to_us)) : json_null(),
-		              "text", buf_text(&words)));
+		(void)json_array_append_new(list,
+		                            dated_json(s, t.from_us, t.to_us, t.over, &words));
+	}
+	buf_close(&words);
+	return list;
+}
+
+static json_t *alarms_json(const struct incident *s)
+{
+	struct incident_alarms all;
+	json_t *list = json_array();
+	struct buf words;
+
+	incident_alarms(s, &all);
+	buf_init(&words, LINE_MAX_BYTES);
+	for (const struct incident_alarm *a = all.list; a < all.list + all.n; a++) {
+		buf_reset(&words);
+		tell_alarm(s, a, &words);
+		(void)json_array_append_new(list,
+		                            dated_json(s, a->from_us, a->to_us, a->over, &words));
 	}
 	buf_close(&words);
 	return list;
@@ -321,9 +365,10 @@ void incident_json(const struct incident *s, bool page, struct buf *b)
 		if (page ? !incident_is(e, "clock") : incident_shows(s, e))
 			(void)json_array_append_new(events, event_json(s, e, !page));
 	}
-	root = json_pack("{s:i, s:s, s:I, s:o, s:o, s:o, s:o}", "version", 1, "clock_of",
+	root = json_pack("{s:i, s:s, s:I, s:o, s:o, s:o, s:o, s:o}", "version", 1, "clock_of",
 	                 s->n_nodes == 0 ? "" : s->nodes[s->reference].name, "since_ms",
 	                 (json_int_t)s->since_ms, "nodes", nodes_json(s), "events", events,
-	                 "takeovers", takeovers_json(s), "summary", summary_json(s));
+	                 "takeovers", takeovers_json(s), "summary", summary_json(s), "alarms",
+	                 alarms_json(s));
 	json_line(b, root);
 }

@@ -6,7 +6,7 @@ show_src = files('page.c', 'show.c', 'show_members.c')
 erlmcp_src = [files('erlmcp.c', 'erlmcp_run.c', 'erlmcp_serve.c', 'erlmcp_stdio.c', 'news.c', 'own_guard.c', 'own_node.c', 'own_settings.c', 'serve_nodes.c'), cli_src, show_src]
 erlmcp_deps = [node_dep, config_dep, control_dep, jansson_dep, bridge_dep, http_client_dep]
 erlmcp_exe = executable('erlmcp', erlmcp_src, dependencies: erlmcp_deps, install: true)
-incident_dep = declare_dependency(sources: files('page.c', 'incident.c', 'incident_clock.c', 'incident_html.c', 'incident_order.c', 'incident_print.c', 'incident_summary.c'),
+incident_dep = declare_dependency(sources: files('page.c', 'incident.c', 'incident_alarms.c', 'incident_clock.c', 'incident_html.c', 'incident_order.c', 'incident_print.c', 'incident_summary.c'),
   include_directories: src_inc, dependencies: [base_dep, json_dep, web_dep])
 admin_src = files(
   'admin.c',
@@ -22,6 +22,7 @@ admin_src = files(
   'remote.c',
   'resolve.c',
   'incident.c',
+  'incident_alarms.c',
   'incident_clock.c',
   'incident_html.c',
   'incident_order.c',

@@ -23,6 +23,7 @@ function read() {
 		silent: told.nodes.filter((n) => n.source !== "live").map((n) => n.name),
 		unanswered: told.nodes.filter((n) => n.source === "silent").map((n) => n.name),
 		summary: told.summary,
+		alarms: told.alarms,
 	};
 }
 
@@ -40,7 +41,8 @@ function drawSummary(story, names) {
 		element("h1", {}, `${day(story.from)}, ${clock(story.from, digits)} to ${end}${clock(story.to, digits)} UTC`),
 		element("p", { class: "warn" }, mute.length ? `${list(mute)} did not answer: here is what the others saw.` : ""),
 		lines.length ? element("ul", {}, lines.slice(0, SUMMARY_MAX).map(item)) : element("p", {}, "No node was missed."),
-		element("p", {}, lines.length > SUMMARY_MAX ? `and ${lines.length - SUMMARY_MAX} more, below.` : ""));
+		element("p", {}, lines.length > SUMMARY_MAX ? `and ${lines.length - SUMMARY_MAX} more, below.` : ""),
+		story.alarms.length ? element("ul", {}, story.alarms.map(item)) : "");
 }
 
 /* --- Picture and list --------------------------------------------------------------------- */

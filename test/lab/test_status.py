@@ -59,6 +59,8 @@ def test_an_alarm_of_one_is_seen_at_all():
         for node in c.nodes:
             wait_until(lambda asked=node: member(asked.status(), victim)["said"]["n_alarms"] == 0, 60,
                        f"{node} knows that the alarm is over")
+        wait_until(lambda: re.search(r"ALARM member stores nothing[^(]*\(at [^)]*; over at", prose(leader, "timeline")), 60,
+                   "the timeline tells its end")
 
 
 def test_a_data_directory_that_vanishes():

@@ -321,6 +321,45 @@ TEST(writes_that_wait_are_a_trouble_though_all_serve)
 	incident_close(&s);
 }
 
+#define ALARM(s, up, why) EVENT(s, "alarm", "\"up\":" #up ",\"why\":\"" why "\"")
+
+TEST(an_alarm_is_told_once_with_its_nodes_and_its_end)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", ALARM(10, 1, "full: x") ALARM(11, 1, "slow: y") ALARM(12, 0, "full"));
+	add(&s, "b", ALARM(11, 1, "full: x") ALARM(13, 0, "full") ALARM(20, 1, "full: x"));
+	add(&s, "b", ALARM(22, 0, "full") ALARM(23, 1, "gone: z") SERVES(24));
+	add(&s, "b", EVENT(30, "start", "\"boot\":2"));
+	s.nodes[0].source = s.nodes[1].source = INCIDENT_LIVE;
+	s.since_ms = 12000;
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_summary(&s, "ALARM full: x (at a, b; 2 times; over at 00:00:22, after 12.0 s)");
+	assert_summary(&s, "ALARM slow: y (at a; not over yet)");
+	assert_summary(&s, "ALARM gone: z (at b; not over at 00:00:24, where the record");
+	incident_close(&s);
+}
+
+TEST(of_too_many_alarms_the_newest_stay_and_those_that_stand)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", ALARM(1, 1, "slow: y"));
+	for (int i = 1; i <= INCIDENT_ALARMS_MAX; i++) {
+		char lines[256];
+
+		(void)snprintf(lines, sizeof lines, ALARM(2, 1, "full: %d") ALARM(2, 0, "full"), i);
+		add(&s, "a", lines);
+	}
+	s.nodes[0].source = INCIDENT_LIVE;
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_summary(&s, "ALARM slow: y (at a;");
+	assert_summary(&s, "ALARM full: 20 (at a;");
+	incident_close(&s);
+}
+
 /* `cluster status` numbers members so, too. */
 TEST(nodes_are_numbered_by_name)
 {
@@ -370,6 +409,8 @@ int main(void)
 	    cmocka_unit_test(who_has_asked_nobody_else_does_not_say_that_nobody_served),
 	    cmocka_unit_test(a_lost_disk_is_told_and_nothing_is_made_up_of_the_time_before),
 	    cmocka_unit_test(writes_that_wait_are_a_trouble_though_all_serve),
+	    cmocka_unit_test(an_alarm_is_told_once_with_its_nodes_and_its_end),
+	    cmocka_unit_test(of_too_many_alarms_the_newest_stay_and_those_that_stand),
 	    cmocka_unit_test(nodes_are_numbered_by_name),
 	    cmocka_unit_test(a_shutdown_that_was_a_dry_run_is_told_as_one),
 	};
