@@ -132,6 +132,19 @@ static void take_record(struct incident *s, size_t node, json_t *j)
 	s->nodes[node].n_events++;
 }
 
+/* What a full disk or a crash cut short has the next record on its line. */
+static json_t *load_line(const char *line, size_t len)
+{
+	static const char head[] = "{\"event\":";
+	const char *last = line;
+
+	for (const char *at = line; at != NULL && len > 0;) {
+		last = at;
+		at = memmem(at + 1, len - (size_t)(at + 1 - line), head, sizeof head - 1);
+	}
+	return json_loadb(last, len - (size_t)(last - line), 0, NULL);
+}
+
 int incident_add(struct incident *s, const struct buf *text, const char *fallback,
                  enum incident_source source)
 {
@@ -147,7 +160,7 @@ int incident_add(struct incident *s, const struct buf *text, const char *fallbac
 	while (left > 0) {
 		const char *end = memchr(at, '\n', left);
 		const size_t len = end == NULL ? left : (size_t)(end - at);
-		json_t *j = json_loadb(at, len, 0, NULL);
+		json_t *j = load_line(at, len);
 
 		if (json_is_object(j) && json_object_get(j, "event") == NULL) {
 			(void)take_header(s, j);

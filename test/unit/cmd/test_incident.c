@@ -360,6 +360,17 @@ TEST(of_too_many_alarms_the_newest_stay_and_those_that_stand)
 	incident_close(&s);
 }
 
+TEST(a_record_that_was_cut_short_does_not_take_the_next_one_with_it)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", STARTS "\n{\"event\":\"state\",\"bo" ALARM(2, 0, "full"));
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_incident(&s, "a start a alarm ");
+	incident_close(&s);
+}
+
 /* `cluster status` numbers members so, too. */
 TEST(nodes_are_numbered_by_name)
 {
@@ -411,6 +422,7 @@ int main(void)
 	    cmocka_unit_test(writes_that_wait_are_a_trouble_though_all_serve),
 	    cmocka_unit_test(an_alarm_is_told_once_with_its_nodes_and_its_end),
 	    cmocka_unit_test(of_too_many_alarms_the_newest_stay_and_those_that_stand),
+	    cmocka_unit_test(a_record_that_was_cut_short_does_not_take_the_next_one_with_it),
 	    cmocka_unit_test(nodes_are_numbered_by_name),
 	    cmocka_unit_test(a_shutdown_that_was_a_dry_run_is_told_as_one),
 	};
