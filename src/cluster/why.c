@@ -267,7 +267,7 @@ static void add_unstored(struct why *w)
 			add(w, "; %.60s stores nothing", c->members[i].name);
 	}
 	if (storing < majority)
-		add(w, ": writes wait, %u store and %u are needed", storing, majority);
+		add(w, ": writes wait, %u can store and %u are needed", storing, majority);
 	else if (storing == majority)
 		add(w, ": one more failure stops writes");
 }

@@ -303,7 +303,7 @@ def test_leader_lost_beside_full_disk():
         other = c.others(full, leader)[0]
         wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
                    "the new leader tells what it waits for")
-        assert f"{full} stores nothing: writes wait, 1 store and 2 are needed" in other.status()["why"]
+        assert f"{full} stores nothing: writes wait, 1 can store and 2 are needed" in other.status()["why"]
         assert "Free space" in other.run("erlmcp-admin", "explain").stdout
         c.make_room(full)
         c.wait_serving(full, other, timeout=60)

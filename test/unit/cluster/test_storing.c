@@ -56,7 +56,7 @@ TEST(with_one_more_member_lost_writes_are_said_to_wait)
 	sim_status(s, leader, &status);
 	assert_int_equal(status.storing, 1);
 	assert_non_null(
-	    strstr(status.why, "stores nothing: writes wait, 1 store and 2 are needed"));
+	    strstr(status.why, "stores nothing: writes wait, 1 can store and 2 are needed"));
 	sim_free(s);
 }
 
@@ -99,7 +99,7 @@ TEST(a_new_leader_that_no_majority_can_store_for_says_so)
 	assert_int_equal(status.state, CLUSTER_SYNCING);
 	assert_non_null(strstr(status.why, "cannot begin; "));
 	assert_non_null(
-	    strstr(status.why, "stores nothing: writes wait, 1 store and 2 are needed"));
+	    strstr(status.why, "stores nothing: writes wait, 1 can store and 2 are needed"));
 	sim_node(s, full)->raft.full = false;
 	sim_run_ms(s, 2000);
 	sim_status(s, full, &status);
