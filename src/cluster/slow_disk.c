@@ -68,6 +68,8 @@ const struct member *slow_disk_advance(struct cluster *c)
 	    c->now_us - s->slow_since_us < SLOW_DISK_PATIENCE_US)
 		return NULL;
 	to = detectors_peace(c) ? detectors_best_placed(c, view_needed(c, raft), true) : NULL;
+	if (raft->disk_short)
+		return to; /* it is full, which has an alarm of its own */
 	s->told_us = c->now_us;
 	alarm_raise(
 	    c, cluster_self(c), ALARM_SLOW_DISK,

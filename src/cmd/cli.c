@@ -166,6 +166,23 @@ bool cli_disk_answers(const struct cli *c)
 	return answers;
 }
 
+/* A node that has ever run leaves its identity. */
+static void tell_absent(const struct cli *c, const char *socket)
+{
+	const struct node_config *v = &c->config.values;
+	char identity[CONFIG_PATH_MAX + 16];
+	bool empty;
+
+	(void)snprintf(identity, sizeof identity, "%s/identity", v->data_dir);
+	empty = access(identity, F_OK) != 0;
+	(void)fprintf(stderr,
+	              "%s: node %s is not running%s (no answer at %s): start it with `erlmcp "
+	              "start` or `erlmcp foreground`, or name its directory with "
+	              "ERLMCP_DATA_DIR%s\n",
+	              c->program, v->node_name, empty ? ", or has lost its data directory" : "",
+	              socket, empty ? ". If its process is there, restart it" : "");
+}
+
 /* Why nobody answered, with what to do about it. */
 static void explain(const struct cli *c, enum status st, int timeout_ms)
 {
@@ -199,15 +216,7 @@ static void explain(const struct cli *c, enum status st, int timeout_ms)
 		              "%s: node %s (process %ld) is starting or stopping: try again\n",
 		              c->program, v->node_name, (long)pid);
 	else if (st == ST_NOT_FOUND || st == ST_REFUSED)
-		(void)fprintf(stderr,
-		              "%s: node %s is not running (no answer at %s): start it with `erlmcp "
-		              "start` or `erlmcp foreground`, or name its directory with "
-		              "ERLMCP_DATA_DIR%s\n",
-		              c->program, v->node_name, path,
-		              access(v->data_dir, F_OK) == 0
-		                  ? ""
-		                  : ". There is no such directory: if the node's process runs, it "
-		                    "was deleted or moved, and a restart mends that");
+		tell_absent(c, path);
 	else if (st == ST_CLOSED)
 		(void)fprintf(stderr,
 		              "%s: node %s hung up: it is stopping, or too many programs ask it at "

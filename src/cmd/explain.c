@@ -139,6 +139,10 @@ static void quorum(const struct page *p)
 	               page_integer(p->status, "majority"));
 	fact(p, "Quorum", line);
 	votes(p, p->status);
+	page_sentence(
+	    p,
+	    "Silent: since it was last heard. Promise: how long it will vote for no other leader.",
+	    3, 0);
 }
 
 static void countdown(const struct page *p)

@@ -77,6 +77,7 @@ def test_a_data_directory_that_vanishes():
                        f"{victim} counts for nothing that is stored")
         ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
         assert ready.startswith("not ready: data_directory_gone"), ready
+        assert "or has lost its data directory" in victim.run("erlmcp-admin", "cluster", "status").stderr
         other = c.others(victim)[0]
         wait_until(lambda: "free space not known" in prose(other, "explain", victim.name), 60, "no size is made up")
         victim.restart()
