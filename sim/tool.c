@@ -27,6 +27,8 @@ const struct tool tools_all[] = {
     {"move", false, 3, 300000, 1, "optional", false, false},
     {"recall", true, 3, 60000, 0, NULL, false, true},
     {"confer", true, 3, 60000, 1, NULL, false, true},
+    {"glance", true, 2, 300, 0, NULL, false, true}, /* these two: quicker than a read */
+    {"prompt", true, 2, 300, 1, NULL, false, true},
     {"note", false, 3, 60000, 0, NULL, false, true},
     {.name = NULL},
 };
@@ -303,9 +305,16 @@ static void leave(struct provider *p, const struct call_owner *c)
 	memory_leave(CONTAINER_OF(p, struct offered, provider)->node, c);
 }
 
+static bool is_warm(struct provider *p, const struct call_owner *c)
+{
+	(void)p;
+	(void)c;
+	return true;
+}
+
 void tools_offer(struct node *node, struct catalog *into)
 {
-	static const struct provider_memory memory = {"tools", false, arrive, leave};
+	static const struct provider_memory memory = {"tools", false, arrive, leave, is_warm};
 	struct offered *at = node->world->tools->at[node->at];
 	char why[SCHEMA_WHY_MAX] = "";
 

@@ -67,8 +67,10 @@ enum status write_behind_new(write_behind_cb *cb, void *arg, struct write_behind
 
 	if (w == NULL)
 		return ST_NOMEM;
-	*w = (struct write_behind){
-	    .cb = cb, .arg = arg, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
+	*w = (struct write_behind){.cb = cb,
+	                           .arg = arg,
+	                           .lock = PTHREAD_MUTEX_INITIALIZER,
+	                           .changed = PTHREAD_COND_INITIALIZER};
 	queue_init(&w->pieces);
 	/* Signals are for the loop's thread. */
 	sigfillset(&all);

@@ -29,6 +29,13 @@ void exchange_be_patient(struct exchange *x)
 		later_put(x->mcp->patience, &x->hold);
 }
 
+void exchange_hold(struct exchange *x)
+{
+	if (mcp_resumes(x->session.version))
+		later_put(x->mcp->holds, &x->hold);
+	exchange_be_patient(x);
+}
+
 static void on_hold_over(struct later_call *hold)
 {
 	struct exchange *x = CONTAINER_OF(hold, struct exchange, hold);
@@ -257,8 +264,12 @@ static void on_ask(struct call *c, json_t *questions, call_answered_cb answered)
 	json_t *question;
 
 	assert(x->answered == NULL);
-	exchange_enter(x);
 	x->answered = answered;
+	if (x->speculative) {
+		x->asking = questions; /* what its client can answer is not known yet */
+		return;
+	}
+	exchange_enter(x);
 	x->asking = json_object();
 	x->answers = json_object();
 	json_object_foreach (questions, name, question) {
@@ -451,9 +462,7 @@ void exchange_begin(struct response *r, const struct mcp_session *s, json_t *roo
 		exchange_keep_offer(x, offer);
 		exchange_record(x);
 	} else {
-		if (mcp_resumes(s->version))
-			later_put(r->mcp->holds, &x->hold);
-		exchange_be_patient(x);
+		exchange_hold(x);
 		exchange_give(x, offer);
 	}
 	exchange_exit(x);

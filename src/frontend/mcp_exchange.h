@@ -31,6 +31,7 @@ struct exchange {
 	json_t *id;               /* in it, or owned with `request` NULL */
 	unsigned busy;            /* calls within this file that use it */
 	bool working;             /* the provider has it */
+	bool speculative;         /* ... though its session is not confirmed yet */
 	bool ended;               /* response is there */
 	struct buf response;      /* the whole message */
 	struct buf said;          /* events that wait for their stream */
@@ -90,6 +91,8 @@ struct response *exchange_unsubscribe(struct subscriber *s);
 /* Who cannot come back for the rest of an answer waits for all of it, but not for long in silence.
  */
 void exchange_be_patient(struct exchange *x);
+/* What only reads has no record, unless it takes a while. */
+void exchange_hold(struct exchange *x);
 void exchange_keep_offer(struct exchange *x, const struct offer *offer);
 /* Give it to its provider at this node. */
 void exchange_work(struct exchange *x, const struct offer *offer);
@@ -145,6 +148,8 @@ void exchange_progress(struct call *c, double done, double total, const char *me
 void exchange_log(struct call *c, const char *level, json_t *data);
 /* What was said before there was a stream, or at another node: then in this event of the record. */
 void exchange_tell_said(struct exchange *x, struct bytes_view said, uint64_t event);
+/* What it said while it was speculative, as if that was now. */
+void exchange_say_kept(struct exchange *x);
 /* What it said goes into its record, for who hears it at another node. */
 void exchange_record_said(struct exchange *x);
 /* ... of all that have said something, now and then. */

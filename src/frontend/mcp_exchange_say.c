@@ -60,43 +60,78 @@ static void tell_each(struct exchange *x, uint64_t event, double progress, struc
 	}
 }
 
-static void say(struct exchange *x, double progress, const struct buf *text)
+/* What does not fit any more is not worth more than what does. */
+static void keep(struct buf *said, double progress, struct bytes_view text)
 {
-	struct buf *later = &x->said;
+	if (text.len + sizeof progress + sizeof(uint32_t) > MCP_SAID_MAX - said->len)
+		return;
+	buf_bytes(said, &progress, sizeof progress);
+	buf_u32(said, (uint32_t)text.len);
+	buf_bytes(said, text.at, text.len);
+}
 
-	if (buf_status(text) != ST_OK || (queue_empty(&x->subscribers) && !x->remote))
+static bool next_kept(struct cursor *c, double *ret_progress, struct bytes_view *ret_text)
+{
+	const uint8_t *progress;
+	uint32_t len;
+
+	if (cursor_bytes(c, sizeof(double), &progress) != ST_OK || cursor_u32(c, &len) != ST_OK ||
+	    cursor_bytes(c, len, &ret_text->at) != ST_OK)
+		return false;
+	memcpy(ret_progress, progress, sizeof *ret_progress);
+	ret_text->len = len;
+	return true;
+}
+
+/* In the place of its progress a message has this: the lower, the more it matters. */
+static double mark_of(unsigned level)
+{
+	return -1.0 - level;
+}
+
+static void say(struct exchange *x, double progress, struct bytes_view text)
+{
+	if (x->speculative) {
+		keep(&x->said, progress, text);
+		return;
+	}
+	if (queue_empty(&x->subscribers) && !x->remote)
 		return;
 	if (!x->remote && (x->state == EXCHANGE_RECORDED || !mcp_resumes(x->session.version))) {
-		tell_each(x, 0, progress, (struct bytes_view){text->base, text->len});
+		tell_each(x, 0, progress, text);
 		return;
 	}
-	/* What does not fit any more is not worth more than what does. */
-	if (text->len + sizeof progress + sizeof(uint32_t) <= MCP_SAID_MAX - later->len) {
-		buf_bytes(later, &progress, sizeof progress);
-		buf_u32(later, (uint32_t)text->len);
-		buf_bytes(later, text->base, text->len);
-	}
+	keep(&x->said, progress, text);
 	if (x->remote && queue_empty(&x->talks))
 		queue_push(&x->mcp->talks, &x->talks);
 	exchange_record(x);
 }
 
+void exchange_say_kept(struct exchange *x)
+{
+	struct buf kept = x->said;
+	struct cursor c = cursor_of(kept.base, kept.len);
+	struct bytes_view text;
+	double progress;
+
+	buf_init(&x->said, MCP_SAID_MAX);
+	while (next_kept(&c, &progress, &text)) {
+		if (progress >= 0 || progress <= mark_of(x->session.level))
+			say(x, progress, text);
+	}
+	buf_close(&kept);
+}
+
 void exchange_tell_said(struct exchange *x, struct bytes_view said, uint64_t event)
 {
 	struct cursor c = cursor_of(said.at, said.len);
+	struct bytes_view text;
 	struct queue *pos;
 	struct queue *after;
-	const uint8_t *progress;
-	const uint8_t *text;
-	uint32_t len;
+	double progress;
 
-	while (cursor_bytes(&c, sizeof(double), &progress) == ST_OK &&
-	       cursor_u32(&c, &len) == ST_OK && cursor_bytes(&c, len, &text) == ST_OK) {
-		double value;
-
-		memcpy(&value, progress, sizeof value);
-		tell_each(x, event, value, (struct bytes_view){text, len});
-	}
+	while (next_kept(&c, &progress, &text))
+		tell_each(x, event, progress, text);
 	QUEUE_EACH (pos, after, &x->subscribers) {
 		struct subscriber *s = CONTAINER_OF(pos, struct subscriber, in_exchange);
 
@@ -141,7 +176,8 @@ void exchange_progress(struct call *c, double done, double total, const char *me
 	exchange_enter(x);
 	buf_init(&text, SIZE_MAX);
 	rpc_put_call(&text, NULL, "notifications/progress", params);
-	say(x, done, &text);
+	if (buf_status(&text) == ST_OK)
+		say(x, done, buf_view(&text));
 	buf_close(&text);
 	exchange_exit(x);
 }
@@ -160,7 +196,8 @@ void exchange_log(struct call *c, const char *level, json_t *data)
 	rpc_put_call(
 	    &text, NULL, "notifications/message",
 	    json_pack("{s:s, s:s, s:o}", "level", level, "logger", c->offer->name, "data", data));
-	say(x, -1, &text);
+	if (buf_status(&text) == ST_OK)
+		say(x, mark_of(mcp_level(level)), buf_view(&text));
 	buf_close(&text);
 	exchange_exit(x);
 }

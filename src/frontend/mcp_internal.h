@@ -321,6 +321,11 @@ void placement_forget(struct placing *who);
 bool placement_is_here(struct mcp *m, const struct placement_of *of);
 /* The process that has it, as the session was read just now; 0: not known. */
 uint64_t placement_known(struct port_session session, const struct provider *provider);
+/* The revision of the key that says so, which each move changes; 0: there is none. */
+uint64_t placement_known_epoch(struct port_session session, const struct provider *provider);
+/* The same as this node remembers it; 0: it is not here, or another principal's, or this node
+ * cannot serve. */
+uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const char *principal);
 /* Tell that process. */
 void placement_tell(struct mcp *m, const struct placement_of *of, struct forward *f);
 /* A client wants to hear when a resource changes, or not any more. */
@@ -499,5 +504,23 @@ void mcp_append(struct mcp *m, uint64_t connection, const struct session_id *ses
 /* The session that a request names. False: it was refused. */
 bool mcp_session_header(struct mcp *m, uint64_t connection, const struct http_head *head,
                         struct session_id *ret);
+
+/* --- speculation.c ------------------------------------------------------------------------- */
+
+/* A call that has begun before its session was read. */
+struct speculation {
+	struct exchange *exchange; /* NULL: none has */
+	uint64_t epoch;            /* of the memory that it works with */
+};
+
+/* Begins a call that only reads, when this session's server is running here. Takes a reference. */
+struct speculation speculation_begin(struct mcp *m, const struct session_id *session,
+                                     const char *principal, json_t *root);
+/* The session was read. True: the call is answered at r. False: there is none, or no longer, as the
+ * server has moved. */
+bool speculation_confirm(struct speculation *s, struct response *r,
+                         const struct mcp_session *session, const struct port_session *read);
+/* Nobody hears of it. No effect when there is none, or it was confirmed. */
+void speculation_drop(struct speculation *s);
 
 #endif

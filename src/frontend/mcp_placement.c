@@ -28,7 +28,8 @@ struct placement {
 	bool took;              /* the key may say that it lives here, and nobody has looked yet */
 	uint64_t lost;          /* a process that is */
 	uint64_t since;         /* HERE: revision of the key that says so */
-	struct queue waiting;   /* struct placing */
+	char principal[MCP_PRINCIPAL_MAX]; /* HERE: whose session that is */
+	struct queue waiting;              /* struct placing */
 	struct frontend_ask ask;
 	struct state_call take;
 	uint64_t taken_from;            /* the process that had it; 0: none */
@@ -231,6 +232,8 @@ static void arrive(struct placement *p, struct port_session session, uint64_t si
 	struct forward moved = {.type = FORWARD_MOVED, .since = since};
 
 	p->since = since;
+	(void)snprintf(p->principal, sizeof p->principal, "%.*s", (int)session.principal.len,
+	               (const char *)session.principal.at);
 	p->forwards.after = 0;
 	p->here = true;
 	memory_of(p)->arrive(p->of.provider, &p->of.owner, forgot);
@@ -361,6 +364,16 @@ uint64_t placement_known(struct port_session session, const struct provider *pro
 	return process;
 }
 
+uint64_t placement_known_epoch(struct port_session session, const struct provider *provider)
+{
+	struct port_key key;
+	uint64_t process;
+
+	return provider->memory != NULL && find_key(session, provider, &key, &process)
+	           ? key.revision
+	           : 0;
+}
+
 static void take_session(struct placement *p, const struct port_reply *reply)
 {
 	struct port_key key = {.revision = 0};
@@ -380,9 +393,9 @@ static void take_session(struct placement *p, const struct port_reply *reply)
 		take(p, key.revision);
 		return;
 	}
-	if (process != p->mcp->process)
-		leave(p);
-	else if (!p->here)
+	if (process != p->mcp->process || key.revision != p->since)
+		leave(p); /* also when it is back: it was elsewhere meanwhile */
+	if (process == p->mcp->process && !p->here)
 		arrive(p, session, key.revision);
 	tell(p, process, ST_OK);
 }
@@ -414,6 +427,15 @@ bool placement_is_here(struct mcp *m, const struct placement_of *of)
 	const struct placement *p = find(m, of, &seat);
 
 	return p != NULL && p->here;
+}
+
+uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const char *principal)
+{
+	const struct placement *p = find(m, of, &of->session.id);
+
+	if (p == NULL || !p->here || p->follow.ticket == 0 || is_made(&p->of))
+		return 0;
+	return strcmp(p->principal, principal) == 0 ? p->since : 0;
 }
 
 void placement_find(struct mcp *m, const struct placement_of *of, uint64_t lost,
@@ -470,54 +492,6 @@ void placement_tell(struct mcp *m, const struct placement_of *of, struct forward
 	_Static_assert(sizeof random >= FORWARD_NONCE_BYTES, "random enough");
 	forward_put(&a->event, f, m->forwards, (const uint8_t *)random);
 	append_begin(a);
-}
-
-/* --- Resources whose changes a client wants to hear of
- * --------------------------------------------- */
-
-struct watching {
-	struct placing placing;
-	struct mcp *mcp;
-	struct placement_of of;
-	bool wanted;
-	char uri[SESSION_KEY_MAX];
-};
-
-static void on_watched(struct placing *p, uint64_t process, enum status why)
-{
-	struct watching *w = CONTAINER_OF(p, struct watching, placing);
-	struct forward f = {.type = w->wanted ? FORWARD_WATCH : FORWARD_UNWATCH, .to = process};
-
-	(void)why; /* the next call finds it in the session */
-	f.text = (struct bytes_view){(const uint8_t *)w->uri, strlen(w->uri)};
-	if (process == w->mcp->process && process != 0)
-		servers_watch(w->mcp->config.servers, &w->of.owner, w->uri, w->wanted);
-	else if (process != 0)
-		placement_tell(w->mcp, &w->of, &f);
-	free(w);
-}
-
-void placement_watch(struct mcp *m, const struct mcp_session *s, const struct call_owner *owner,
-                     const char *uri, bool wanted)
-{
-	const struct offer *offer = mcp_resource(m, uri);
-	struct watching *w;
-
-	if (m->config.servers == NULL || offer == NULL)
-		return;
-	if (offer->provider->memory == NULL) {
-		servers_watch(m->config.servers, owner, uri, wanted);
-		return;
-	}
-	w = calloc(1, sizeof *w);
-	if (w == NULL)
-		return;
-	w->placing.told = on_watched;
-	w->mcp = m;
-	w->of = (struct placement_of){offer->provider, *s, *owner};
-	w->wanted = wanted;
-	(void)snprintf(w->uri, sizeof w->uri, "%s", uri);
-	placement_find(m, &w->of, 0, &w->placing);
 }
 
 /* --- Time, and the end ---------------------------------------------------------------------------

@@ -19,10 +19,12 @@ struct post {
 	json_t *root;    /* owned: a message, or several */
 	json_t *message; /* in it: the one that is taken */
 	int64_t asked_us;
+	struct speculation speculation;
 };
 
 static void post_free(struct post *p)
 {
+	speculation_drop(&p->speculation);
 	json_decref(p->root);
 	free(p);
 }
@@ -274,6 +276,8 @@ static void take_call(struct response *r, struct post *p, const struct mcp_sessi
 	if (!mcp_has_good_arguments(r, p->message, offer))
 		return;
 	records_make_room(p->mcp, &s->id, *session);
+	if (speculation_confirm(&p->speculation, r, s, session))
+		return;
 	if (!offer->read_only &&
 	    records_place(*session, exchange_digest(p->mcp, p->message), p->named, &place.stream))
 		exchange_resume(r, s, &place);
@@ -488,6 +492,7 @@ static void take(struct mcp *m, uint64_t connection, const struct http_head *hea
 	p->ask.waits = true;
 	frontend_attach(m->frontend, &p->client, connection);
 	frontend_session(m->frontend, &p->ask, session, MCP_KEYS, RECORD_HEAD_BYTES);
+	p->speculation = speculation_begin(m, session, principal, root);
 }
 
 /* A message, or some. */

@@ -24,6 +24,8 @@ struct provider_memory {
 	void (*arrive)(struct provider *p, const struct call_owner *c, bool forgot);
 	/* It is elsewhere, or not needed any more. */
 	void (*leave)(struct provider *p, const struct call_owner *c);
+	/* A call of this client would start nothing, and nothing is lost if its answer is. */
+	bool (*is_warm)(struct provider *p, const struct call_owner *c);
 };
 
 struct provider {

@@ -328,9 +328,17 @@ static void look(struct server *s, int64_t now_ms)
 	(void)instance_start(r, why);
 }
 
+/* That a server began anew is told once: that answer has to arrive. */
+static bool is_warm(struct provider *provider, const struct call_owner *c)
+{
+	const struct instance *r = find_instance((struct server *)provider, c);
+
+	return r != NULL && r->taken && instance_runs(r) && !r->forgot;
+}
+
 void server_serve(struct server *s)
 {
-	s->memory = (struct provider_memory){s->name, s->common, arrive, leave};
+	s->memory = (struct provider_memory){s->name, s->common, arrive, leave, is_warm};
 	s->provider = (struct provider){begin, cancel, s->shared && !s->common ? NULL : &s->memory};
 }
 

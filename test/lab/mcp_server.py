@@ -2,6 +2,7 @@
 
   good      remembers words, takes its time, asks, and gets another tool
   writes    as good, and a tool of it writes lines to the file
+  notes     as good, notes each call in the file, and has a tool that logs
   crosses   waits for both "slow" and "greet"; asks, and ends "slow" before it hears the answer, or at last if that came first
   crashes   at each call
   silent    never answers a call, and does not end when it is asked to
@@ -21,11 +22,14 @@ import time
 
 KIND = sys.argv[1]
 TOOLS = ["remember", "slow", "greet", "grow", "folders"]
-READS = ("slow", "folders", "greet")
+READS = ("slow", "folders", "greet", "look")
+if KIND == "notes":
+    TOOLS.append("look")
 if KIND == "writes":
     TOOLS.append("write")
 words = []
 subscribed = []
+put_off = []  # lines that came while it waited for an answer
 held = {}  # ids of calls, by their names
 
 
@@ -43,9 +47,11 @@ def ask(method, params):
     if list(held) == ["greet", "slow"]:
         end_slow()
     while True:
-        message = json.loads(sys.stdin.readline())
+        line = sys.stdin.readline()
+        message = json.loads(line)
         if message.get("id") == "q":
             return message.get("result", message.get("error"))
+        put_off.append(line)
 
 
 def call(name, arguments, meta):
@@ -55,6 +61,12 @@ def call(name, arguments, meta):
         os._exit(3)
     if KIND == "silent":
         signal.pause()
+    if KIND == "notes":
+        with open(sys.argv[2], "a", encoding="utf-8") as file:
+            file.write(name + "\n")
+    if name == "look":
+        for level in ("info", "error"):
+            say(method="notifications/message", params={"level": level, "data": "looked"})
     if name == "remember":
         words.append(arguments["word"])
         return " ".join(words)
@@ -112,7 +124,7 @@ def main():
         threading.Thread(target=flood, daemon=True).start()
     while KIND == "garbage":
         print("All is well.")
-    for line in sys.stdin:
+    while line := put_off.pop(0) if put_off else sys.stdin.readline():
         message = json.loads(line)
         if KIND == "crosses" and message.get("method") == "tools/call":
             held[message["params"]["name"]] = message["id"]

@@ -3,13 +3,15 @@
 import http.client
 import json
 import os
+import select
 import signal
 
 from conversation import ABLE
-from lab import wait_until
+from lab import Log, wait_until
 from mcp import CLIENTS, NODE, PORT, conform
+from stalls import premise, steady
 from test_disks import FrozenDisks
-from test_gateway import Gateway, processes, python
+from test_gateway import SERVER, Gateway, processes, python
 
 import tap
 
@@ -29,10 +31,13 @@ class Wanderer:
         self.headers["Mcp-Session-Id"] = answer.getheader("Mcp-Session-Id")
         answer.read()
 
-    def send(self, node, message):
+    def post(self, node, message):
         connection = http.client.HTTPConnection(self.hosts[node], PORT, timeout=30)
         connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers)
-        return connection.getresponse()
+        return connection
+
+    def send(self, node, message):
+        return self.post(node, message).getresponse()
 
     def request(self, node, method, **params):
         self.number += 1
@@ -113,6 +118,39 @@ def test_who_hung_up_is_asked_elsewhere():
         assert any(b"progress" in line for line in dropped)  # it has a record, and goes on without him
         dropped.close()
         assert client.texts(0, "greet") == ["Hello, Ada"]
+
+
+@steady
+def test_a_read_runs_beside_its_confirmation():
+    """a call that only reads begins before a majority has answered, once, and nothing of it leaves until then; others wait"""
+    with Gateway(3) as lab:
+        calls = Log(os.path.join(lab.directory, "calls"))
+        with open(lab.file, "w", encoding="utf-8") as file:
+            json.dump({"mcpServers": {"notes": python("notes", args=[SERVER, "notes", calls.path], prefix="")}}, file)
+        lab.settings.update(dict.fromkeys(("ERLMCP_ELECTION_MS", "ERLMCP_ELECTION_MAX_MS", "ERLMCP_DETECTION_MS"), "2000"),
+                            ERLMCP_MEMBER_SILENCE_MS="6000")
+        lab.serve("notes")
+        for version in ("2025-11-25", "2025-06-18"):
+            client = Wanderer(lab, version)
+            assert client.texts(0, "remember", word="a") == ["a"]
+            client.request(1, "logging/setLevel", level="warning").read()
+            mark = calls.mark()
+            for node in lab.nodes[1:]:
+                node.pause()
+            posts = []
+            for name in ("remember", "look", "greet"):
+                posts.append(client.post(0, {"id": name, "method": "tools/call", "params": {"name": name, "arguments": {"word": "b"}}}))
+                wait_until(lambda name=name, mark=mark: name == "remember" or calls.grep(name, since=mark), 30, f"{name} has begun")
+            write, look, ask = posts
+            assert calls.grep(".", since=mark) == ["look", "greet"]
+            premise(not select.select([write.sock, look.sock, ask.sock], [], [], 0.05)[0], "an answer has left")
+            for node in lab.nodes[1:]:
+                node.cont()
+            assert client.listen(0, look.getresponse())["result"]["content"][0]["text"] == "done"
+            assert client.listen(0, ask.getresponse())["result"]["content"][0]["text"] == "Hello, Ada"
+            assert client.listen(0, write.getresponse())["result"]["content"][0]["text"] == "a b"
+            assert [one["params"]["level"] for one in client.said if one.get("method") == "notifications/message"] == ["error"]
+            assert calls.grep(".", since=mark) == ["look", "greet", "remember"]
 
 
 def test_its_disk_is_frozen():
