@@ -32,8 +32,6 @@ static void swap_entries(struct server *a, struct server *b)
 	SWAP(a->read_only, b->read_only);
 	SWAP(a->time_ms, b->time_ms);
 	SWAP(a->memory_max, b->memory_max);
-	SWAP(a->shared, b->shared);
-	SWAP(a->common, b->common);
 }
 
 /* Who works ends that first. Clients hear from the next process that this one is gone. */
@@ -65,12 +63,18 @@ static void offer_again(struct server *s)
 	json_decref(told);
 }
 
-static void end(struct server *s)
+/* successor: has its name, and its tools until it tells its own; NULL: none. */
+static void end(struct server *s, struct server *successor)
 {
 	json_t *none = json_pack("{s:[], s:[], s:[], s:[]}", "tools", "resources",
 	                         "resourceTemplates", "prompts");
 
-	server_log(s, SERVERS_NOTICE, "it is not in the file any more");
+	if (successor == NULL) {
+		server_log(s, SERVERS_NOTICE, "it is not in the file any more");
+	} else {
+		server_log(s, SERVERS_NOTICE, "its state changed in the file: it begins anew");
+		successor->told = json_deep_copy(s->told);
+	}
 	s->gone = true;
 	json_decref(s->hidden);
 	s->hidden = NULL;
@@ -84,15 +88,16 @@ static void change(struct server *old, struct server *s)
 {
 	server_log(old, SERVERS_NOTICE, "it changed in the file");
 	swap_entries(old, s);
+	if (s->told != NULL)
+		SWAP(old->told, s->told);
 	old->gone = false;
 	old->retry = (struct retry){0};
-	server_serve(old);
 	stop_instances(old);
 	offer_again(old);
 	server_free(s);
 }
 
-static struct server *find(const struct queue *servers, const char *name)
+static struct server *find_named(const struct queue *servers, const char *name)
 {
 	struct queue *pos;
 	struct queue *after;
@@ -101,6 +106,22 @@ static struct server *find(const struct queue *servers, const char *name)
 		struct server *s = CONTAINER_OF(pos, struct server, link);
 
 		if (strcmp(s->name, name) == 0)
+			return s;
+	}
+	return NULL;
+}
+
+/* With another `state` it is another server: where a provider lives never changes its kind. */
+static struct server *find(const struct queue *servers, const struct server *like)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, servers) {
+		struct server *s = CONTAINER_OF(pos, struct server, link);
+
+		if (strcmp(s->name, like->name) == 0 && s->shared == like->shared &&
+		    s->common == like->common)
 			return s;
 	}
 	return NULL;
@@ -115,18 +136,19 @@ static void take(struct servers *all, struct servers *next)
 	QUEUE_EACH (pos, after, &all->servers) {
 		struct server *s = CONTAINER_OF(pos, struct server, link);
 
-		if (!s->gone && find(&next->servers, s->name) == NULL)
-			end(s);
+		if (!s->gone && find(&next->servers, s) == NULL)
+			end(s, find_named(&next->servers, s->name));
 	}
 	while ((front = queue_front(&next->servers)) != NULL) {
 		struct server *s = CONTAINER_OF(front, struct server, link);
-		struct server *old = find(&all->servers, s->name);
+		struct server *old = find(&all->servers, s);
 
 		queue_remove(front);
 		if (old == NULL) {
 			s->all = all;
 			server_serve(s);
 			queue_push(&all->servers, front);
+			offer_again(s);
 		} else if (old->gone || json_equal(old->entry, s->entry) != 1) {
 			change(old, s);
 		} else {

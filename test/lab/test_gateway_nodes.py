@@ -178,6 +178,26 @@ def test_its_disk_is_frozen():
         assert client.texts(there, "remember", word="c") == ["b c"]
 
 
+def test_its_state_changes_in_the_file():
+    """from each `state` to each other one while clients have their servers: sessions go on, and their end harms nobody"""
+    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
+        stays = Wanderer(lab)
+        for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
+            goes = Wanderer(lab)
+            assert goes.texts(0, "remember", word="a")[0].endswith("a")
+            with open(lab.file, "w", encoding="utf-8") as file:
+                json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
+            wait_until(lambda number=number: all(len(node.log.grep("its state changed")) == number for node in lab.nodes),
+                       30, f"all nodes take {state}")
+            assert stays.texts(0, "remember", word="b")[0] == "b"
+            connection = http.client.HTTPConnection(goes.hosts[0], PORT, timeout=30)
+            connection.request("DELETE", "/mcp", headers=goes.headers)
+            assert connection.getresponse().status < 300
+            assert stays.texts(0, "remember", word="c") == ["b c"]
+            assert stays.texts(1, "remember", word="d")[0] == ("d" if state == "shared" else "b c d"), state
+        assert [node.stop() for node in lab.nodes] == [0, 0, 0]
+
+
 def test_its_node_is_lost():
     """the node with the memory is killed: the next call begins anew elsewhere and says so, once; then there is one process again"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
