@@ -184,13 +184,23 @@ struct read_batch *requests_find_batch(struct requests *r, uint64_t id)
 	return NULL;
 }
 
+static uint64_t id_of(struct queue *link)
+{
+	return CONTAINER_OF(link, struct request, link)->id;
+}
+
+/* They wait in the order in which they came: a cancellation must not overtake its call. */
 void requests_drop_batch(struct requests *r, struct read_batch *b)
 {
-	while (!queue_empty(&b->reads)) {
-		struct queue *front = queue_front(&b->reads);
+	struct queue *later = &r->waiting;
 
-		queue_remove(front);
-		queue_push(&r->waiting, front);
+	while (!queue_empty(&b->reads)) {
+		struct queue *last = b->reads.prev;
+
+		while (later->prev != &r->waiting && id_of(later->prev) > id_of(last))
+			later = later->prev;
+		queue_remove(last);
+		queue_push(later, last);
 	}
 	queue_remove(&b->link);
 	free(b);
@@ -242,16 +252,20 @@ void requests_serve(struct requests *r, uint64_t applied)
 	}
 }
 
+/* Those behind one that is asked again go with it, or they would be answered first. */
 static void review_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	struct queue *pos;
 	struct queue *after;
+	bool again = false;
 
 	QUEUE_EACH (pos, after, &r->batches) {
 		struct read_batch *b = CONTAINER_OF(pos, struct read_batch, link);
 
-		if (!b->confirmed &&
-		    asked_in_vain(b->leader_id, b->term, b->asked_us, raft, now_us))
+		if (b->confirmed)
+			continue;
+		again = again || asked_in_vain(b->leader_id, b->term, b->asked_us, raft, now_us);
+		if (again)
 			requests_drop_batch(r, b);
 	}
 }

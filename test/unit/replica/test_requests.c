@@ -187,6 +187,26 @@ TEST(a_batch_asked_in_vain_is_asked_again_under_a_new_number)
 	requests_close(&r);
 }
 
+TEST(reads_that_are_asked_again_keep_their_order)
+{
+	const struct raft_view raft = {.leader_id = 2, .term = 1};
+	struct request *reads[5];
+	struct requests r;
+	struct queue *pos;
+
+	requests_init(&r);
+	for (int64_t i = 0; i < 5; i++) {
+		reads[i] = requests_add(&r, true, NULL, 0, INT64_MAX, NULL, NULL);
+		if (i % 2 == 1)
+			assert_non_null(requests_open_batch(&r, &raft, i));
+	}
+	requests_review(&r, &raft, 1 + REQUEST_RETRY_US); /* only the first batch is late */
+	pos = r.waiting.next;
+	for (size_t i = 0; i < 5; i++, pos = pos->next)
+		assert_ptr_equal(pos, &reads[i]->link);
+	requests_close(&r);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -197,6 +217,7 @@ int main(void)
 	    cmocka_unit_test(fencing_refuses_what_was_not_sent_and_admits_what_it_does_not_know),
 	    cmocka_unit_test(reads_wait_for_their_index_to_be_confirmed_and_applied),
 	    cmocka_unit_test(a_batch_asked_in_vain_is_asked_again_under_a_new_number),
+	    cmocka_unit_test(reads_that_are_asked_again_keep_their_order),
 	};
 
 	return RUN_TESTS(tests);
