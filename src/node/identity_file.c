@@ -50,13 +50,13 @@ static void store_behind(void *arg, const void *id, size_t len)
 	struct identity_file *f = arg;
 
 	(void)len;
-	f->outcome = identity_store(f->dir, id);
+	if (identity_store(f->dir, id) != ST_OK)
+		return; /* the next one has all of it */
 }
 
 enum status identity_file_init(struct identity_file *f, const char *dir)
 {
 	f->dir = dir;
-	f->outcome = ST_OK;
 	return write_behind_new(store_behind, f, &f->behind);
 }
 
@@ -72,7 +72,8 @@ enum status identity_file_store(struct identity_file *f, const struct identity *
 	return identity_store(f->dir, id);
 }
 
-enum status identity_file_store_soon(struct identity_file *f, const struct identity *id)
+void identity_file_store_soon(struct identity_file *f, const struct identity *id)
 {
-	return write_behind_put(f->behind, id, sizeof *id) == ST_OK ? f->outcome : ST_NO_SPACE;
+	if (write_behind_put(f->behind, id, sizeof *id) != ST_OK)
+		return;
 }

@@ -15,7 +15,6 @@ CHECKED enum status identity_store(const char *dir, const struct identity *id);
 struct identity_file {
 	const char *dir;
 	struct write_behind *behind;
-	_Atomic(enum status) outcome; /* of the last write behind */
 };
 
 /* Borrows dir until it is closed. ST_NOMEM. close waits for all writes, and works on a zeroed one.
@@ -25,8 +24,7 @@ void identity_file_close(struct identity_file *f);
 
 /* As identity_store(), after all that was asked for before. */
 CHECKED enum status identity_file_store(struct identity_file *f, const struct identity *id);
-/* Copies it, and does not wait for the disk. Returns the outcome of the last such write that has
- * ended; ST_NO_SPACE also when too many wait. */
-CHECKED enum status identity_file_store_soon(struct identity_file *f, const struct identity *id);
+/* Copies it, and does not wait for the disk. When that fails the file stays as it was. */
+void identity_file_store_soon(struct identity_file *f, const struct identity *id);
 
 #endif

@@ -93,11 +93,11 @@ static enum status ops_persist(void *arg, const struct identity *id)
 	return st;
 }
 
-static enum status ops_persist_soon(void *arg, const struct identity *id)
+static void ops_persist_soon(void *arg, const struct identity *id)
 {
 	struct node *n = arg;
 
-	return identity_file_store_soon(&n->identity, id);
+	identity_file_store_soon(&n->identity, id);
 }
 
 static void ops_reset(void *arg, const char *why)

@@ -72,9 +72,9 @@ struct core_ops {
 	size_t (*backlog)(void *arg, const char *peer);
 	/* Write durably before returning. A failure is fatal to the node. */
 	enum status (*persist)(void *arg, const struct identity *id);
-	/* The same for what nothing relies on: it may return before, in order with persist(), and
-	 * tell a failure at a later call. NULL: persist() will do. */
-	enum status (*persist_soon)(void *arg, const struct identity *id);
+	/* For what nothing relies on: in order with persist(), but nobody waits, or hears of a
+	 * failure. NULL: persist() will do. */
+	void (*persist_soon)(void *arg, const struct identity *id);
 	/* Move this incarnation's raft data aside and restart the process as an empty one. */
 	void (*reset)(void *arg, const char *why);
 	void (*event)(void *arg, const struct core_event *ev);

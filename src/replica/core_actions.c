@@ -54,10 +54,13 @@ bool core_persist(struct core *c)
 {
 	const struct identity *id = cluster_identity(c->cluster);
 	const bool news = only_news_of_peers(id, &c->persisted);
-	/* Who waits for its disk is silent meanwhile: a member's return must not fence the rest. */
-	const bool soon = news && c->ops.persist_soon != NULL;
-	enum status st = (soon ? c->ops.persist_soon : c->ops.persist)(c->ops.arg, id);
+	enum status st = ST_OK;
 
+	/* Who waits for its disk is silent meanwhile: a member's return must not fence the rest. */
+	if (news && c->ops.persist_soon != NULL)
+		c->ops.persist_soon(c->ops.arg, id);
+	else
+		st = c->ops.persist(c->ops.arg, id);
 	if (st == ST_OK) {
 		c->persisted = *id;
 		return true;
