@@ -108,6 +108,14 @@ static void check_retry(struct storage *s, const char *name)
 		tell_failure(s, "the directory of the log cannot be synced");
 }
 
+static void tell_failed_write(struct storage *s)
+{
+	char why[sizeof s->log.io.errmsg + 32];
+
+	(void)snprintf(why, sizeof why, "cannot write the log: %s", s->log.io.errmsg);
+	tell_failure(s, why);
+}
+
 static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 {
 	struct storage *s = CONTAINER_OF(tracer, struct storage, tracer);
@@ -125,7 +133,7 @@ static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 			continue;
 		atomic_store(&s->log.failed, true);
 		if (i == 0)
-			tell_failure(s, text);
+			tell_failed_write(s);
 		return;
 	}
 }
@@ -147,7 +155,7 @@ static void on_write(void *arg, bool durable)
 {
 	struct storage *s = arg;
 
-	s->writes++; /* also without success: a full disk answers */
+	s->writes += durable;
 	if (!durable)
 		s->began_us = now_us();
 	else if (s->written_cb != NULL)

@@ -51,6 +51,8 @@ class Writer:
     def live(self, fault=None):
         """One life; fault is strace's injection. Returns the exit code and what it said."""
         command = [self.program, self.directory, str(self.n_nodes), str(self.next), str(NEW)]
+        if fault and fault.startswith("io_submit"):  # strace counts the calls of each thread
+            command = ["env", "UV_THREADPOOL_SIZE=1"] + command
         if fault:
             command = ["strace", "-f", "-qqq", "-o", "/dev/null", "-e", "trace=" + fault.split(":")[0],
                        "-e", "signal=none", "-e", "inject=" + fault] + command
