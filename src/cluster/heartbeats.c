@@ -42,7 +42,7 @@ static void fill_consensus(const struct cluster *c, struct wire_heartbeat *heart
 	heartbeat->commit = raft->commit;
 	heartbeat->applied = raft->last_applied;
 	heartbeat->last_stored = raft->last_stored;
-	heartbeat->disk_short = raft->disk_short;
+	heartbeat->disk_short = raft->disk_short || raft->disk_hangs;
 	heartbeat->round = rounds_carried(c, raft);
 	if (raft->role == ROLE_FOLLOWER && raft->leader_id != 0 && raft->promise_us > 0)
 		heartbeat->promise_us = raft->promise_us;

@@ -10,6 +10,7 @@
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/plan.h"
+#include "cluster/storing.h"
 #include "cluster/sums.h"
 #include "cluster/view.h"
 
@@ -57,6 +58,11 @@ static void say_now(struct judging *j)
 	const struct sums now = sums_after(j->c, j->raft, 0, 0);
 
 	say(j, "%u of %u voters are up, %u needed; ", now.up, now.voters, now.needed);
+	for (size_t i = 0; i < j->c->n_members; i++) {
+		if (storing_is_doubted(&j->c->members[i], j->c->now_us))
+			say(j, "%.100s stores nothing, and does not count; ",
+			    j->c->members[i].name);
+	}
 }
 
 /* Show what it would be afterwards, and refuse when that is too few. */

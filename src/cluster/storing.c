@@ -21,8 +21,8 @@ static struct progress progress_of(const struct cluster *c, const struct member 
 	const struct said *said = &m->said;
 
 	if (is_self(c, m))
-		return (struct progress){raft->started, raft->disk_short, raft->last_stored,
-		                         raft->commit, raft->last_applied};
+		return (struct progress){raft->started, raft->disk_short || raft->disk_hangs,
+		                         raft->last_stored, raft->commit, raft->last_applied};
 	return (struct progress){said->started && view_in_sight(c, m), said->disk_short,
 	                         said->stored, said->commit, said->applied};
 }
@@ -32,17 +32,19 @@ bool storing_is(const struct member *m, int64_t now_us)
 	return m->unstored_us == 0 || now_us - m->unstored_us < NOT_STORING_US;
 }
 
+bool storing_is_doubted(const struct member *m, int64_t now_us)
+{
+	return !storing_is(m, now_us + NOT_STORING_US / 2);
+}
+
 static void tell(struct cluster *c, struct member *m, const struct progress *p)
 {
-	const char *why =
-	    p->disk_short
-	        ? "its disk has no space in reserve, or its data directory is gone; mend that"
-	        : "its disk does not answer; look at it";
-
-	alarm_raise(c, m, ALARM_NOT_STORING,
-	            "%.100s has stored nothing behind entry %" PRIu64 ", and may not count for a "
-	            "majority when one more member is lost: %s, it catches up by itself",
-	            m->name, p->stored, why);
+	alarm_raise(
+	    c, m, ALARM_NOT_STORING,
+	    "%.100s has stored nothing behind entry %" PRIu64 ", and may not count for a "
+	    "majority when one more member is lost: its disk is full, hangs or is gone; its "
+	    "own alarm says which, and what to do (`erlmcp-admin cluster status`)",
+	    m->name, p->stored);
 }
 
 static void watch(struct cluster *c, struct member *m)

@@ -20,6 +20,9 @@ void storing_advance(struct cluster *c);
 /* True when this member's disk takes entries, as far as is known. */
 bool storing_is(const struct member *m, int64_t now_us);
 
+/* The opposite, and sooner: a change of the members must not rest on it. */
+bool storing_is_doubted(const struct member *m, int64_t now_us);
+
 /* True when its disk takes nothing and it lacks entries by now: it cannot answer reads, which wait
  * for them, and hears of no call that is forwarded to it. */
 bool storing_left_behind(const struct member *m, int64_t now_us);

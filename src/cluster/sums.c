@@ -2,6 +2,7 @@
 
 #include "cluster/internal.h"
 #include "cluster/quorum.h"
+#include "cluster/storing.h"
 #include "cluster/view.h"
 
 const struct member *sums_member(const struct cluster *c, uint64_t raft_id)
@@ -34,6 +35,13 @@ bool sums_is_up(const struct cluster *c, const struct raft_view *raft, uint64_t 
 	return m != NULL && (is_self(c, m) || (view_in_sight(c, m) && !m->untrusted));
 }
 
+/* Who stores nothing commits nothing, not even the change itself. */
+static bool counts(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id)
+{
+	return sums_is_up(c, raft, raft_id) &&
+	       !storing_is_doubted(sums_member(c, raft_id), c->now_us);
+}
+
 struct sums sums_after(const struct cluster *c, const struct raft_view *raft, uint64_t less,
                        uint64_t more)
 {
@@ -44,15 +52,15 @@ struct sums sums_after(const struct cluster *c, const struct raft_view *raft, ui
 	for (size_t i = 0; i < raft->n_members; i++) {
 		const struct raft_voter *v = &raft->members[i];
 
-		s.up += v->voter && sums_is_up(c, raft, v->id);
+		s.up += v->voter && counts(c, raft, v->id);
 	}
 	if (out != NULL && out->voter) {
 		s.voters--;
-		s.up -= sums_is_up(c, raft, less);
+		s.up -= counts(c, raft, less);
 	}
 	if (more != 0 && (in == NULL || !in->voter)) {
 		s.voters++;
-		s.up += sums_is_up(c, raft, more);
+		s.up += counts(c, raft, more);
 	}
 	s.needed = view_quorum(c, s.voters);
 	return s;

@@ -12,7 +12,7 @@ struct raft_view;
 
 struct sums {
 	unsigned voters;
-	unsigned up; /* in sight both ways, the counting node included */
+	unsigned up; /* in sight both ways and storing, the counting node included */
 	unsigned needed;
 };
 

@@ -73,7 +73,7 @@ struct wire_heartbeat {
 	uint64_t commit;
 	uint64_t applied;
 	uint64_t last_stored;
-	bool disk_short;       /* no space in reserve for more */
+	bool disk_short;       /* it takes no more: no space in reserve, gone, or it hangs */
 	uint64_t round;        /* leader: newest opened in term; follower: newest heard of it */
 	int64_t promise_us;    /* follower: it will refuse other candidates for this long */
 	int64_t lease_left_us; /* leader: its lease; <= 0: none */

@@ -34,6 +34,21 @@ static bool keeps_up(const json_t *m)
 	       page_integer(m, "lag") <= LAG_MAX;
 }
 
+/* It knows that of itself some seconds before the others do. */
+static bool has_no_disk(const json_t *m)
+{
+	const json_t *alarm;
+	size_t i;
+
+	json_array_foreach (json_object_get(json_object_get(m, "said"), "alarms"), i, alarm) {
+		const char *word = page_text(alarm, "word");
+
+		if (strcmp(word, "disk_hangs") == 0 || strcmp(word, "data_directory_gone") == 0)
+			return true;
+	}
+	return false;
+}
+
 /* Why a voter does not carry the service; NULL: it does. */
 static const char *failing(const json_t *m)
 {
@@ -43,7 +58,7 @@ static const char *failing(const json_t *m)
 		return "does not hear this node";
 	if (page_truth(json_object_get(m, "said"), "stopping"))
 		return "is stopping";
-	if (json_is_false(json_object_get(m, "storing")))
+	if (json_is_false(json_object_get(m, "storing")) || has_no_disk(m))
 		return "stores nothing";
 	return keeps_up(m) ? NULL : "is not in step yet";
 }

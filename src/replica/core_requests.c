@@ -131,7 +131,7 @@ bool core_refuses(const struct core *c, enum status *ret_why)
 		/* With a majority in sight a leader is being elected: requests wait for it, and are
 		 * confirmed like all others. If that takes long, the leader is one whom this node
 		 * does not reach. */
-		*ret_why = ST_FENCED;
+		*ret_why = c->disk_hangs ? ST_BEHIND : ST_FENCED; /* it cannot note a new term */
 		return cluster_in_minority(c->cluster, &c->view) ||
 		       c->ops.now_us(c->ops.arg) - cluster_state_since_us(c->cluster) >
 		           ELECTION_PATIENCE * failure_detector_election_us(&c->failure_detector);

@@ -12,6 +12,7 @@ import threading
 import time
 
 from lab import Log, wait_until
+from stalls import premise, steady
 from test_cluster import Cluster
 from test_files import SmallDisks
 
@@ -277,6 +278,23 @@ def test_return_beside_a_frozen_leader():
         c.stick(leader)
         away.start()
         wait_until(lambda: "disk_hangs" in alarms_of(away, leader), 60, f"{away} hears {leader}")
+
+
+@steady
+def test_frozen_with_nothing_to_store():
+    """a frozen member that lacks no entry is no reserve: no other one may stop or leave, and a write does not end its alarm"""
+    with FrozenDisks() as c:
+        leader = c.leader()
+        frozen, other = c.others(leader)
+        c.stick(frozen)
+        wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
+        asked = leader.run("erlmcp-admin", "may-stop")
+        assert asked.returncode == 1, asked
+        wait_until(lambda: "stores nothing" in leader.status().get("why", ""), 60, "it does not count")
+        asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
+        premise(asked.returncode == 1 and f"{frozen} stores nothing" in " ".join((asked.stdout + asked.stderr).split()), asked)
+        c.wait_put(leader, 1)
+        assert "disk_hangs" in alarms_of(frozen, frozen)
 
 
 if __name__ == "__main__":
