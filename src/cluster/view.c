@@ -377,7 +377,7 @@ void view_detect(struct cluster *c)
 }
 
 /* What was heard within the detection time is evidence, and anew within a heartbeat; the rest goes.
- */
+ * When a member was last heard stays true, and is kept. */
 void view_reset(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -395,7 +395,6 @@ void view_reset(struct cluster *c)
 		alarm_clear(c, m, ALARM_MALFORMED);
 		if (m->heard)
 			continue;
-		m->heard_us = -1;
 		row->reported_us = -1;
 		memset(row->edges, 0, sizeof row->edges);
 	}

@@ -524,6 +524,7 @@ def test_manual_recovery():
         # Who was heard within the detection time is in sight still.
         c.wait_in_sight(one, 0)
         assert not one.serving(), "a reset makes no majority"
+        assert "never heard" not in one.run("erlmcp-admin", "cluster", "status").stdout
         for node in rest:
             node.start()
         c.wait_whole(*c.nodes)
