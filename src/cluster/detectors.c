@@ -9,6 +9,14 @@
 #include "cluster/slow_disk.h"
 #include "cluster/view.h"
 
+/* One of the two cannot write the other's term down: that has an alarm of its own. */
+static bool term_waits_for_disk(const struct cluster *c, const struct member *m)
+{
+	if (m->said.term > c->raft->term)
+		return c->raft->disk_hangs;
+	return m->said.term < c->raft->term && m->unstored_us != 0;
+}
+
 /* NULL, or how the link's word and Raft's differ about this member of the configuration. */
 static const char *disagreement(const struct cluster *c, const struct member *m)
 {
@@ -19,15 +27,15 @@ static const char *disagreement(const struct cluster *c, const struct member *m)
 		return NULL;
 	if (!m->heard)
 		return leads_us && raft->promise_us > 0
-		           ? "Raft still hears this leader, its link is silent"
+		           ? "is silent on its link, but Raft still hears it as the leader"
 		           : NULL;
-	if (!m->said.started || !view_in_sight(c, m))
+	if (!m->said.started || !view_in_sight(c, m) || term_waits_for_disk(c, m))
 		return NULL;
 	if (raft->role == ROLE_LEADER && m->said.term <= raft->term &&
 	    m->said.leader_id != raft->self_id)
-		return "its link is heard, but Raft on it does not follow this leader";
+		return "is heard, but Raft on it does not follow this leader";
 	if (m->said.role == ROLE_LEADER && m->said.term >= raft->term && !leads_us)
-		return "its link is heard and says that it leads, but Raft does not hear it";
+		return "is heard and says that it leads, but Raft does not hear it";
 	return NULL;
 }
 
@@ -59,7 +67,7 @@ void detectors_compare(struct cluster *c)
 		} else if (m->disagree_since_us < 0) {
 			m->disagree_since_us = c->now_us;
 		} else if (c->now_us - m->disagree_since_us > detectors_patience_us(c)) {
-			alarm_raise(c, m, ALARM_DETECTORS, "%s", how);
+			alarm_raise(c, m, ALARM_DETECTORS, "%.100s %s", m->name, how);
 		}
 	}
 }

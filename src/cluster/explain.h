@@ -73,6 +73,11 @@
 	  "RB-010, Step 2: Identify Partition Type",                                               \
 	  "Wait two seconds. If it lasts: `erlmcp-admin cluster status` shows one-way and "        \
 	  "partial cuts.")                                                                         \
+	X(DISK_HANGS, "disk_hangs",                                                                \
+	  "This node's disk does not answer: it can neither vote nor follow a new leader.",        \
+	  "RB-009, A disk hangs",                                                                  \
+	  "Look at the mount, at its server or device, and into the system's log (`dmesg`). "      \
+	  "When the disk answers, the node catches up by itself.")                                 \
 	X(TOO_STRICT, "too_strict",                                                                \
 	  "ERLMCP_QUORUM_SIZE asks for more members than the majority, and fewer are in sight.",   \
 	  "RB-008, False Positive: Minority Detection",                                            \

@@ -135,6 +135,14 @@ static enum cause state_cause(const struct cluster *c, const struct raft_view *r
 	}
 }
 
+/* Enough members are in sight, and no election will help this node. */
+static bool waits_for_disk(const struct cluster *c, const struct raft_view *raft,
+                           enum cluster_state state)
+{
+	return raft->disk_hangs && (state == CLUSTER_FENCED || state == CLUSTER_SYNCING) &&
+	       !cluster_in_minority(c, raft);
+}
+
 enum cause why_cause(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                      enum cluster_state state)
 {
@@ -142,6 +150,8 @@ enum cause why_cause(const struct cluster *c, const struct raft_view *raft, int6
 	const enum node_refusal refusal =
 	    serves || state == CLUSTER_STOPPED ? REFUSAL_NONE : refused_majority(c, raft, now_us);
 
+	if (waits_for_disk(c, raft, state))
+		return CAUSE_DISK_HANGS;
 	if (refusal == REFUSAL_COOKIE)
 		return CAUSE_WRONG_COOKIE;
 	return refusal == REFUSAL_NAME ? CAUSE_DUPLICATE_NAME : state_cause(c, raft, now_us, state);
@@ -345,5 +355,7 @@ void why_describe(const struct cluster *c, const struct raft_view *raft, int64_t
 	                .text = ret};
 
 	ret[0] = '\0';
+	if (waits_for_disk(c, raft, state))
+		add(&w, "this node's disk hangs; ");
 	sentences[state](&w);
 }

@@ -39,9 +39,9 @@ struct doctor_late {
 	const char *remedy;
 };
 #define DOCTOR_HANGS "the file system of the data directory does not answer"
-#define DOCTOR_HANGS_REMEDY                                                                      \
-	"look at its mount and its server, and into the log of the system (dmesg); restart the " \
-	"node when it answers again"
+#define DOCTOR_HANGS_REMEDY                                                                   \
+	"look at its mount and its server, and into the log of the system (dmesg); the node " \
+	"catches up by itself when the disk answers"
 
 /* The checks, by file: doctor.c's table names them. */
 void doctor_configuration(struct doctor *d);

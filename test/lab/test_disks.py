@@ -242,6 +242,8 @@ def hangs(c, victim):
     c.wait_serving(*rest)
     c.wait_put(rest[0], 4)
     assert "disk_hangs" in alarms_of(victim, victim), "it still tells"
+    wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
+               "explain names the disk")
     told = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
     assert "disk hangs" in told, told
     c.stick(victim, False)

@@ -106,7 +106,7 @@ TEST(detectors_that_disagree_for_longer_than_elections_raise_an_alarm)
 	assert_non_null(alarm);
 	assert_true(alarm->up);
 	assert_string_equal(alarm->text,
-	                    "detectors disagree: its link is heard, but Raft on it does "
+	                    "detectors disagree: erlmcp@b is heard, but Raft on it does "
 	                    "not follow this leader");
 	/* Three times the longest promise, counted from the first heartbeat. */
 	assert_int_equal(r.now_us - ROOM_START_US, 25000 + 900000 + 25000);
@@ -175,6 +175,32 @@ TEST(what_comes_from_far_away_does_not_hide_what_a_member_just_said_itself)
 	room_close(&r);
 }
 
+TEST(a_term_that_waits_for_a_disk_is_no_disagreement)
+{
+	for (int leads = 0; leads < 2; leads++) {
+		struct one_room r;
+
+		room_open(&r, 3, 3, leads);
+		r.view.disk_hangs = !leads;
+		if (!leads)
+			r.view.leader_id = 0;
+		for (int i = 0; i < 60; i++) {
+			struct wire_heartbeat heartbeat;
+
+			r.now_us += 25000;
+			heartbeat = room_heartbeat(&r, 'b');
+			heartbeat.term = leads ? 4 : 6;
+			heartbeat.leader_id = leads ? 0 : 2;
+			heartbeat.disk_short = leads;
+			room_say(&r, 'b', 1, &heartbeat);
+			for (size_t k = 0; room_action(&r, CLUSTER_ALARM, k) != NULL; k++)
+				assert_int_not_equal(room_action(&r, CLUSTER_ALARM, k)->alarm,
+				                     ALARM_DETECTORS);
+		}
+		room_close(&r);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -185,6 +211,7 @@ int main(void)
 	    cmocka_unit_test(detectors_that_disagree_for_longer_than_elections_raise_an_alarm),
 	    cmocka_unit_test(detectors_that_agree_again_after_an_election_raise_none),
 	    cmocka_unit_test(what_comes_from_far_away_does_not_hide_what_a_member_just_said_itself),
+	    cmocka_unit_test(a_term_that_waits_for_a_disk_is_no_disagreement),
 	};
 
 	return RUN_TESTS(tests);
