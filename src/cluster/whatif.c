@@ -140,14 +140,16 @@ static void play_leader(struct whatif *w, size_t at)
 
 	for (size_t i = 0; i < w->q->n; i++) {
 		const struct place *other = &w->places[i];
+		const bool takes_term = !other->view.disk_hangs || other->view.term == p->view.term;
+		const bool follows = i != at && open_both(w, at, i) && takes_term;
 
 		if (i != at && open_both(w, at, i) && other->view.term > p->view.term) {
 			have_no_leader(p);
 			return;
 		}
-		if (i != at && open_both(w, at, i))
+		if (follows)
 			follow(w, i, p);
-		if (i == at || open_both(w, at, i))
+		if (i == at || follows)
 			p->contact_us[i] = w->now_us;
 		contacts +=
 		    w->q->members[i].voter && w->now_us - p->contact_us[i] < w->q->election_us;
@@ -162,7 +164,7 @@ static void play_candidate(struct whatif *w, size_t at)
 	unsigned votes = 0;
 
 	for (size_t i = 0; i < w->q->n; i++)
-		votes += w->q->members[i].voter &&
+		votes += w->q->members[i].voter && !w->places[i].view.disk_hangs &&
 		         (i == at || (open_both(w, at, i) && w->places[i].view.leader_id == 0 &&
 		                      (w->q->unstored[i] || !w->q->unstored[at])));
 	if (votes > voters(w) / 2)
@@ -189,7 +191,8 @@ static void play_raft(struct whatif *w)
 	for (size_t i = 0; i < w->q->n; i++) {
 		const struct place *p = &w->places[i];
 
-		if (p->alive && p->view.leader_id == 0 && w->q->members[i].voter)
+		if (p->alive && p->view.leader_id == 0 && w->q->members[i].voter &&
+		    !p->view.disk_hangs)
 			play_candidate(w, i);
 	}
 }
@@ -216,7 +219,7 @@ static void take(struct whatif *w, size_t at, const struct cluster_actions *acti
 		const struct cluster_action *a = &actions->items[i];
 		const size_t to = a->type == CLUSTER_YIELD ? place_of(w, a->peer) : w->q->n;
 
-		if (to == w->q->n || !open_both(w, at, to))
+		if (to == w->q->n || !open_both(w, at, to) || w->places[to].view.disk_hangs)
 			continue;
 		cluster_release_lease(w->places[at].c);
 		have_no_leader(&w->places[at]);
@@ -439,6 +442,34 @@ static void judge_writes(struct whatif *w)
 	a->writes = a->storing > voters(w) / 2;
 }
 
+static bool missed_election(const struct whatif_question *q, size_t at)
+{
+	return q->hangs[at] && q->fenced[at] && q->members[at].id != q->leader_id;
+}
+
+/* Up to the present term. Who has missed its election stays in the one before. */
+static void play_past(struct whatif *w, size_t leader)
+{
+	const struct whatif_question *q = w->q;
+	bool missed = false;
+
+	for (size_t i = 0; i < q->n; i++)
+		missed |= missed_election(q, i);
+	if (missed && w->term > 0)
+		w->term--;
+	lead(w, leader);
+	link_all(w, CLUSTER_LINK_UP);
+	run_for(w, 2 * q->config.detection_us + MARGIN_US);
+	if (missed) {
+		for (size_t i = 0; i < q->n; i++)
+			w->places[i].view.disk_hangs = missed_election(q, i);
+		lead(w, leader);
+		run_for(w, settling_us(q));
+	}
+	for (size_t i = 0; i < q->n; i++)
+		w->places[i].view.disk_hangs = q->hangs[i];
+}
+
 static void play(struct whatif *w, const struct whatif_cut *cut)
 {
 	const struct whatif_question *q = w->q;
@@ -447,14 +478,12 @@ static void play(struct whatif *w, const struct whatif_cut *cut)
 
 	for (size_t i = 0; i < q->n; i++) {
 		if (q->members[i].id == q->leader_id ||
-		    (q->leader_id == 0 && q->members[i].voter)) {
+		    (q->leader_id == 0 && q->members[i].voter && !q->hangs[i])) {
 			first = i;
 			break;
 		}
 	}
-	lead(w, first);
-	link_all(w, CLUSTER_LINK_UP);
-	run_for(w, 2 * q->config.detection_us + MARGIN_US);
+	play_past(w, first);
 	if (!add_now(w, cut))
 		settle(w, &q->now);
 	settle(w, &w->both);

@@ -37,6 +37,8 @@ struct whatif_question {
 	uint64_t leader_id;                     /* who leads before the cut; 0: the first voter */
 	struct whatif_cut now;                  /* what is so already */
 	bool unstored[MEMBERS_MAX];             /* its disk takes nothing: it counts for no write */
+	bool hangs[MEMBERS_MAX];                /* its disk: no vote, and no new leader */
+	bool fenced[MEMBERS_MAX];               /* now; if it hangs, it has missed an election */
 };
 
 struct whatif_node {

@@ -54,7 +54,9 @@ static void take_present(struct whatif_question *q, const json_t *members)
 
 		if (at == q->n)
 			break;
-		q->unstored[at] = json_is_false(json_object_get(m, "storing"));
+		q->hangs[at] = page_truth(m, "disk_hangs");
+		q->fenced[at] = page_truth(m, "fenced");
+		q->unstored[at] = q->hangs[at] || json_is_false(json_object_get(m, "storing"));
 		q->now.dead[at] = q->n > 1 && json_array_size(deaf) >= q->n - 1;
 		json_array_foreach (deaf, i, name) {
 			const size_t to = find_member(q, json_string_value(name));
@@ -209,6 +211,28 @@ static unsigned serving(const struct asking *a)
 	return n;
 }
 
+static const char *why_nobody(const struct asking *a)
+{
+	if (a->answer.waits_for_disks)
+		return "a new leader has to store an entry at a majority first, and too few disks "
+		       "take any";
+	for (size_t i = 0; i < a->q.n; i++) {
+		if (a->q.hangs[i])
+			return "no side has a majority of members whose disks answer";
+	}
+	return "no side has a majority";
+}
+
+/* Voters that the leader has in sight beyond those it needs. */
+static unsigned spare(const struct asking *a, const struct whatif_node *leader)
+{
+	unsigned n = leader->now.reachable;
+
+	for (size_t i = 0; i < a->q.n; i++)
+		n -= leader->reaches[i] && a->q.members[i].voter && a->q.hangs[i];
+	return n > leader->now.needed ? n - leader->now.needed : 0;
+}
+
 static void say_verdict(const struct page *p, const struct asking *a)
 {
 	const struct whatif_node *l;
@@ -216,10 +240,7 @@ static void say_verdict(const struct page *p, const struct asking *a)
 
 	if (a->answer.leader < 0) {
 		page_coloured(p, "31;1", "Nobody would serve");
-		buf_printf(p->b, a->answer.waits_for_disks
-		                     ? ": a new leader has to store an entry at a majority first, "
-		                       "and too few disks take any.\n"
-		                     : ": no side has a majority.\n");
+		buf_printf(p->b, ": %s.\n", why_nobody(a));
 		return;
 	}
 	l = &a->answer.nodes[a->answer.leader];
@@ -235,12 +256,11 @@ static void say_verdict(const struct page *p, const struct asking *a)
 		           page_span_of((double)l->led_us / 1000, when, sizeof when));
 	else
 		buf_printf(p->b, ", as before\n");
-	if (l->now.reachable == l->now.needed)
+	if (spare(a, l) == 0)
 		buf_printf(p->b, "One more voter lost there would stop it.\n");
 	else
-		buf_printf(p->b, "%u more voter%s could be lost there.\n",
-		           l->now.reachable - l->now.needed,
-		           l->now.reachable - l->now.needed == 1 ? "" : "s");
+		buf_printf(p->b, "%u more voter%s could be lost there.\n", spare(a, l),
+		           spare(a, l) == 1 ? "" : "s");
 }
 
 static void say_advice(const struct page *p, const struct asking *a)
@@ -271,6 +291,9 @@ static void say_present(const struct page *p, const struct asking *a)
 	for (size_t i = 0; i < a->q.n; i++) {
 		if (a->q.now.dead[i])
 			buf_printf(p->b, "%s is away now: down or cut off.\n", name_of(a, i));
+		else if (a->q.hangs[i])
+			buf_printf(p->b, "The disk of %s hangs now: it votes for nobody.\n",
+			           name_of(a, i));
 		else if (a->q.unstored[i])
 			buf_printf(p->b, "%s stores nothing now.\n", name_of(a, i));
 		for (size_t j = 0; j < a->q.n; j++) {

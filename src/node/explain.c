@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/statvfs.h>
 
 #include "config/settings.h"
@@ -34,6 +35,15 @@ void node_note_decision(struct node *n, const struct core_event *ev)
 	core_explain(n->core, &n->decision->inputs);
 	n->decision->inputs.state = ev->to;
 	(void)snprintf(n->decision->inputs.why, sizeof n->decision->inputs.why, "%s", ev->text);
+}
+
+static bool says_disk_hangs(const struct core_report *r)
+{
+	for (size_t i = 0; r != NULL && i < report_alarms(&r->said); i++) {
+		if (strcmp(r->said.alarms[i].word, alarm_word(ALARM_DISK_HANGS)) == 0)
+			return true;
+	}
+	return false;
 }
 
 void node_explain_json(struct node *n, struct buf *b)
@@ -74,6 +84,8 @@ void node_explain_json(struct node *n, struct buf *b)
 	x.damaged = totals.damaged;
 	core_explain(n->core, &s->now);
 	core_status(n->core, &s->status, &s->raft);
+	for (size_t i = 0; i < s->status.n_members; i++)
+		x.hangs[i] = says_disk_hangs(core_report(n->core, s->status.members[i].name));
 	x.served = s->status.served;
 	x.disk_stored = s->raft.last_stored;
 	x.disk_commit = s->raft.commit;

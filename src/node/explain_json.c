@@ -184,20 +184,24 @@ static json_t *unheard_by(const struct cluster_status *status, size_t from)
 
 /* The configuration, or before there is one who is expected: what a cut is played with, as it is
  * now. */
-static json_t *members(const struct cluster_config *c, const struct cluster_status *status,
+static json_t *members(const struct explain_extra *x, const struct cluster_status *status,
                        const struct raft_view *raft)
 {
+	const struct cluster_config *c = x->settings;
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < raft->n_members; i++) {
 		const size_t at = place_of(status, raft->members[i].name);
+		const bool known = at < status->n_members;
 
 		(void)json_array_append_new(
 		    list,
-		    json_pack("{s:o, s:b, s:b, s:b, s:o}", "name", json_text(raft->members[i].name),
-		              "voter", raft->members[i].voter, "leads",
-		              raft->members[i].id == raft->leader_id, "storing",
-		              at == status->n_members || status->members[at].storing, "unheard_by",
+		    json_pack("{s:o, s:b, s:b, s:b, s:b, s:b, s:o}", "name",
+		              json_text(raft->members[i].name), "voter", raft->members[i].voter,
+		              "leads", raft->members[i].id == raft->leader_id, "storing",
+		              !known || status->members[at].storing, "disk_hangs",
+		              known && x->hangs[at], "fenced",
+		              known && status->members[at].state == CLUSTER_FENCED, "unheard_by",
 		              unheard_by(status, at)));
 	}
 	for (size_t i = 0; raft->n_members == 0 && i < c->n_expected; i++)
@@ -211,13 +215,13 @@ void explain_json(const struct explain_extra *x, const struct cluster_explanatio
                   const struct cluster_status *status, const struct raft_view *raft, struct buf *b)
 {
 	json_t *root = inputs(e);
-	json_t *rest = json_pack(
-	    "{s:i, s:s, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "version", 1,
-	    "software", ERLMCP_VERSION, "node", json_text(x->node), "state_age_ms",
-	    ms_of(x->now_us - status->state_since_us), "rule", rule(x, e->cause), "served",
-	    x->served, "decision", decision(x), "clock", clocks(x, status), "disk", disk(x),
-	    "settings", settings(x->settings, raft), "members", members(x->settings, status, raft),
-	    "alarms", alarms(x), "http", http(x));
+	json_t *rest =
+	    json_pack("{s:i, s:s, s:o, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+	              "version", 1, "software", ERLMCP_VERSION, "node", json_text(x->node),
+	              "state_age_ms", ms_of(x->now_us - status->state_since_us), "rule",
+	              rule(x, e->cause), "served", x->served, "decision", decision(x), "clock",
+	              clocks(x, status), "disk", disk(x), "settings", settings(x->settings, raft),
+	              "members", members(x, status, raft), "alarms", alarms(x), "http", http(x));
 
 	if (rest == NULL || json_object_update(root, rest) != 0 ||
 	    (x->damaged && json_object_set_new(root, "state", json_string("fenced")) != 0) ||

@@ -38,6 +38,7 @@ struct explain_extra {
 	const struct explain_decision *decision;
 	const struct status_alarm *alarms; /* that stand here */
 	size_t n_alarms;
+	bool hangs[MEMBERS_MAX]; /* its disk, it says; by place in the status */
 	struct {
 		unsigned files;  /* that this process may open */
 		unsigned places; /* for HTTP clients, therefore; 0: there is no HTTP */

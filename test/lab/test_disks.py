@@ -244,6 +244,8 @@ def hangs(c, victim):
     assert "disk_hangs" in alarms_of(victim, victim), "it still tells"
     wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
                "explain names the disk")
+    wait_until(lambda: "disks answer" in rest[0].run("erlmcp-admin", "whatif", f"{rest[1].name}|*").stdout, 60,
+               "whatif knows that nobody would serve beside it")
     told = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
     assert "disk hangs" in told, told
     c.stick(victim, False)

@@ -225,6 +225,24 @@ TEST(standbys_do_not_count_and_take_over)
 	assert_string_equal(a.stand_in, "");
 }
 
+TEST(a_member_whose_disk_hangs_neither_votes_nor_follows_a_new_leader)
+{
+	struct whatif_question q = question(3, 3);
+	struct whatif_answer a;
+
+	q.hangs[2] = q.unstored[2] = true;
+	ask(&q, "-host-b", &a);
+	assert_true(a.leader == 0 && !a.writes);
+	ask(&q, "-host-a", &a);
+	assert_states(&a, "-ff");
+	q.fenced[2] = true;
+	ask(&q, "-host-b", &a);
+	assert_states(&a, "f-f");
+	assert_int_equal(a.nodes[2].now.cause, CAUSE_DISK_HANGS);
+	ask(&q, "-host-c", &a);
+	assert_states(&a, "Ld-");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -239,6 +257,7 @@ int main(void)
 	    cmocka_unit_test(who_stores_nothing_now_counts_for_no_write),
 	    cmocka_unit_test(a_one_way_cut_counts_like_a_whole_one),
 	    cmocka_unit_test(standbys_do_not_count_and_take_over),
+	    cmocka_unit_test(a_member_whose_disk_hangs_neither_votes_nor_follows_a_new_leader),
 	};
 
 	return RUN_TESTS(tests);
