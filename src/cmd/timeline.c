@@ -314,18 +314,35 @@ static void ask_others(struct cli *c, struct incident *s, const struct wish *w, 
 	tool_close(t);
 }
 
-static int gather_live(struct cli *c, struct incident *s, const struct wish *w)
+/* This host's node does not answer in its data directory. If that is gone it may run all the same.
+ */
+static void read_here(struct cli *c, struct incident *s, const struct wish *w)
 {
-	const int self = incident_node(s, c->config.values.node_name);
-	const bool here = ask_here(c, s, w);
+	const struct node_config *v = &c->config.values;
+	struct tool *t;
+	enum status st;
 	struct buf b;
 
-	if (!here && cli_disk_answers(c)) {
-		buf_init(&b, RECORDER_MAX);
-		if (recorder_read(c->config.values.data_dir, read_from_ms(w), &b) == ST_OK)
-			(void)incident_add(s, &b, s->nodes[self].name, INCIDENT_FILE);
-		buf_close(&b);
-	}
+	buf_init(&b, RECORDER_MAX);
+	st = recorder_read(v->data_dir, read_from_ms(w), &b);
+	if (st == ST_OK)
+		(void)incident_add(s, &b, v->node_name, INCIDENT_FILE);
+	buf_close(&b);
+	t = st == ST_NOT_FOUND ? remote_open(c) : NULL;
+	if (t == NULL)
+		return;
+	ask_there(t, s, v->node_name, w);
+	tool_close(t);
+}
+
+static int gather_live(struct cli *c, struct incident *s, const struct wish *w)
+{
+	bool here;
+
+	(void)incident_node(s, c->config.values.node_name); /* the first: its clock counts */
+	here = ask_here(c, s, w);
+	if (!here && cli_disk_answers(c))
+		read_here(c, s, w);
 	ask_others(c, s, w, here);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		if (s->n_events > 0 || s->nodes[i].source == INCIDENT_LIVE)

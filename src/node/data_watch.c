@@ -60,12 +60,13 @@ static void looked(void *arg)
 	ev.up = n->data.gone;
 	ev.text = text;
 	(void)snprintf(text, sizeof text,
-	               ev.up ? "%s: %.200s was deleted or moved under %.100s, which keeps nothing "
+	               ev.up ? "%s: %.140s was deleted or moved under %.60s, which keeps nothing "
 	                       "when it stops. Restart it as soon as the others can do without it "
-	                       "(`erlmcp-admin may-stop` at another member): it joins again and "
-	                       "fetches the state"
+	                       "(`erlmcp-admin may-stop %.80s` at another member): it joins "
+	                       "again and fetches the state"
 	                     : "%s",
-	               alarm_subject(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name);
+	               alarm_subject(ALARM_DATA_GONE), n->config->data_dir, n->config->node_name,
+	               n->config->node_name);
 	node_on_core_event(n, &ev);
 }
 

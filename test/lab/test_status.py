@@ -80,6 +80,9 @@ def test_a_data_directory_that_vanishes():
         assert "or has lost its data directory" in victim.run("erlmcp-admin", "cluster", "status").stderr
         other = c.others(victim)[0]
         wait_until(lambda: "free space not known" in prose(other, "explain", victim.name), 60, "no size is made up")
+        for node in (victim, other):
+            wait_until(lambda asked=node: f"may-stop {victim.name}`" in prose(asked, "timeline"), 60,
+                       f"the timeline at {node} has the alarm, with a command that can be typed")
         victim.restart()
         c.all_show(7)
         c.wait_all_see_all()
