@@ -130,6 +130,22 @@ static void measure(const struct incident *s, const struct incident_troubles *t,
 	one->to_us = e->at_us;
 }
 
+/* From the last event until a node was asked: nothing has changed in that time. */
+static int64_t quiet_us(const struct incident *s)
+{
+	for (size_t i = s->n_events; i-- > 0;) {
+		const struct incident_event *e = &s->events[i];
+		const struct incident_node *n = &s->nodes[e->node];
+		int64_t us;
+
+		if (n->source != INCIDENT_LIVE || e->epoch != n->epoch)
+			continue;
+		us = n->boot_us - e->boot_us - (s->events[s->n_events - 1].at_us - e->at_us);
+		return us > 0 ? us : 0;
+	}
+	return 0;
+}
+
 bool incident_trouble(const struct incident *s, struct incident_troubles *t,
                       struct incident_trouble *ret)
 {
@@ -158,6 +174,8 @@ bool incident_trouble(const struct incident *s, struct incident_troubles *t,
 	one.end = t->at;
 	if (!open)
 		return false;
+	if (one.unserved && !one.over)
+		one.unserved_us += quiet_us(s);
 	one.from_us = s->events[one.first].at_us;
 	*ret = one;
 	return true;
@@ -174,6 +192,7 @@ struct part {
 	bool empty;         /* it started without data */
 	bool admitted;      /* ... a leader took it in */
 	bool fetched;       /* ... and it served */
+	bool hung;          /* its disk did */
 	bool stops;
 	bool starts;
 	int64_t paused_us;
@@ -215,7 +234,20 @@ static void take_alarm(const struct incident *s, struct account *a, const struct
 
 	if (peer >= 0 && is_raised(e, "wrong cookie"))
 		a->parts[peer].cookie = true;
+	a->parts[e->node].hung |= is_raised(e, "disk hangs");
 	a->lost |= is_raised(e, "recovered") || is_raised(e, "majority of disks lost");
+}
+
+/* A disk may hang for long before an election makes a trouble of it. */
+static void take_earlier(struct account *a, const struct incident_event *e)
+{
+	const bool alarm = incident_is(e, "alarm");
+
+	if (alarm && is_raised(e, "disk hangs"))
+		a->parts[e->node].hung = true;
+	else if (incident_is(e, "start") ||
+	         (alarm && strcmp(incident_text_of(e, "why"), "disk hangs") == 0))
+		a->parts[e->node].hung = false;
 }
 
 static void take_change(const struct incident *s, struct account *a, const struct incident_event *e)
@@ -325,6 +357,25 @@ static bool is_scattered(const struct incident *s, const struct account *a)
 	return true;
 }
 
+/* One node that missed others, and all of those. False: nobody was missed. */
+static bool tell_unheard(const struct incident *s, const struct account *a, struct buf *b)
+{
+	unsigned teller = 0; /* its bit */
+
+	for (size_t i = 0; i < s->n_nodes; i++) {
+		const unsigned by = a->parts[i].missed_by;
+
+		if (teller == 0 && by != 0) {
+			teller = 1U << lowest(by);
+			buf_printf(b, "%s did not hear %s", s->nodes[lowest(by)].name,
+			           s->nodes[i].name);
+		} else if ((by & teller) != 0) {
+			buf_printf(b, " or %s", s->nodes[i].name);
+		}
+	}
+	return teller != 0;
+}
+
 static void tell_parts(const struct incident *s, const struct account *a, struct buf *b)
 {
 	const char *between = "";
@@ -346,13 +397,11 @@ static void tell_parts(const struct incident *s, const struct account *a, struct
 			b->len = len;
 		}
 	}
-	for (size_t i = 0; i < s->n_nodes && !any; i++) {
-		const unsigned by = a->parts[i].missed_by;
-
-		any = by != 0;
-		if (any)
-			buf_printf(b, "%s did not hear %s", s->nodes[lowest(by)].name,
-			           s->nodes[i].name);
+	any = any || tell_unheard(s, a, b);
+	for (size_t i = 0; i < s->n_nodes; i++) {
+		if (a->parts[i].hung)
+			buf_printf(b, "%sthe disk of %s hung", any ? ", " : "", s->nodes[i].name);
+		any |= a->parts[i].hung;
 	}
 	if (!any)
 		buf_printf(b, a->waited ? "too few members stored" : "a node did not serve");
@@ -402,6 +451,8 @@ void incident_tell_trouble(const struct incident *s, struct incident_trouble *t,
 	struct account a = {.leader = s->n_nodes};
 	char span[32];
 
+	for (size_t i = 0; i < t->first; i++)
+		take_earlier(&a, &s->events[i]);
 	for (size_t i = t->first; i < t->end; i++)
 		take(s, &a, &s->events[i]);
 	if (t->founding) {

@@ -406,6 +406,36 @@ TEST(a_shutdown_that_was_a_dry_run_is_told_as_one)
 	incident_close(&s);
 }
 
+#define FENCED(s) EVENT(s, "state", "\"to\":\"fenced\"")
+
+TEST(a_fence_lasts_until_the_question_and_all_who_are_missed_are_named)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", STARTS SERVES(2) MISSES(10, "b") MISSES(10, "c") FENCED(10));
+	s.nodes[0].source = INCIDENT_LIVE;
+	s.nodes[0].boot_us = 17000000;
+	assert_true(incident_node(&s, "b") >= 0 && incident_node(&s, "c") >= 0);
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_summary(&s, "a did not hear b or c; not served here for at least 7.0 s");
+	incident_close(&s);
+}
+
+TEST(a_disk_is_named_in_each_trouble_while_it_hangs)
+{
+	struct incident s;
+
+	incident_init(&s);
+	add(&s, "a", STARTS SERVES(2) FENCED(10) ALARM(11, 1, "disk hangs: x") SERVES(12));
+	add(&s, "a", FENCED(20) ALARM(22, 0, "disk hangs") SERVES(23) FENCED(30) SERVES(34));
+	assert_int_equal(incident_order(&s), ST_OK);
+	assert_summary(&s, "the disk of a hung; nobody served for 2.0 s");
+	assert_summary(&s, "the disk of a hung; nobody served for 3.0 s");
+	assert_summary(&s, "a node did not serve; nobody served for 4.0 s");
+	incident_close(&s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -425,6 +455,8 @@ int main(void)
 	    cmocka_unit_test(a_record_that_was_cut_short_does_not_take_the_next_one_with_it),
 	    cmocka_unit_test(nodes_are_numbered_by_name),
 	    cmocka_unit_test(a_shutdown_that_was_a_dry_run_is_told_as_one),
+	    cmocka_unit_test(a_fence_lasts_until_the_question_and_all_who_are_missed_are_named),
+	    cmocka_unit_test(a_disk_is_named_in_each_trouble_while_it_hangs),
 	};
 
 	return RUN_TESTS(tests);
