@@ -175,6 +175,7 @@ struct member_status {
 	bool member;               /* the same, or a learner there; before founding: expected */
 	bool linked;               /* an authenticated link is up */
 	bool heard;                /* heard within the detection time */
+	bool dead;                 /* its process ended, says the system there */
 	bool hears_us;             /* it said so in what we last heard of it */
 	int64_t silent_us;         /* since it was last heard; -1: never */
 	int64_t rtt_us;            /* smoothed; -1: unknown */

@@ -5,6 +5,7 @@
 
 #include "cluster/clocks.h"
 #include "cluster/cluster.h"
+#include "cluster/death.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/lifecycle.h"
@@ -57,6 +58,7 @@ static void fill_member(const struct cluster *c, const struct raft_view *raft, i
 	ret->voter = configured != NULL && configured->voter;
 	ret->linked = self || m->linked;
 	ret->heard = self || m->heard;
+	ret->dead = !self && death_known(c, m);
 	ret->hears_us = self || view_in_sight(c, m);
 	ret->silent_us = self ? 0 : m->heard_us < 0 ? -1 : now_us - m->heard_us;
 	ret->rtt_us = self ? 0 : m->rtt_us;

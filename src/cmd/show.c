@@ -120,29 +120,36 @@ static const json_t *find_edge(const json_t *edges, const char *from, const char
 	return NULL;
 }
 
-/* Of two members that run and refuse each other nothing is cut. */
-static bool is_refused(const struct page *p, const char *name)
+static const json_t *find_member(const struct page *p, const char *name)
 {
 	const json_t *m;
 	size_t i;
 
 	json_array_foreach (json_object_get(p->status, "members"), i, m) {
 		if (strcmp(page_text(m, "name"), name) == 0)
-			return page_text(m, "refused")[0] != '\0';
+			return m;
 	}
-	return false;
+	return NULL;
 }
 
+static bool is_refused(const json_t *m)
+{
+	return page_text(m, "refused")[0] != '\0';
+}
+
+/* Nothing is cut between two that refuse each other, nor to one that is dead. */
 static const char *cell(const struct page *p, const json_t *e)
 {
 	const json_t *up = json_object_get(e, "up");
+	const json_t *from = find_member(p, page_text(e, "from"));
 
 	if (json_is_true(up))
 		return "ok";
 	if (!json_is_false(up))
 		return "?";
-	return is_refused(p, page_text(e, "from")) || is_refused(p, page_text(e, "to")) ? "REF"
-	                                                                                : "CUT";
+	if (is_refused(from) || is_refused(find_member(p, page_text(e, "to"))))
+		return "REF";
+	return page_truth(from, "dead") ? "OFF" : "CUT";
 }
 
 static void refusals(const struct page *p)
@@ -164,6 +171,21 @@ static void refusals(const struct page *p)
 	}
 }
 
+static void deaths(const struct page *p)
+{
+	const json_t *m;
+	char line[LINE_MAX_BYTES];
+	size_t i;
+
+	json_array_foreach (json_object_get(p->status, "members"), i, m) {
+		if (!page_truth(m, "dead") || is_refused(m))
+			continue;
+		(void)snprintf(line, sizeof line, "OFF: %s is dead: its process ended",
+		               page_text(m, "name"));
+		page_sentence(p, line, 3, 0);
+	}
+}
+
 static void cuts(const struct page *p)
 {
 	const json_t *edges = json_object_get(p->status, "edges");
@@ -173,6 +195,7 @@ static void cuts(const struct page *p)
 	size_t i;
 
 	refusals(p);
+	deaths(p);
 	json_array_foreach (edges, i, e) {
 		if (strcmp(cell(p, e), "CUT") != 0)
 			continue;

@@ -144,7 +144,7 @@ static json_t *member(const struct member_status *m, const struct raft_view *raf
 
 	return json_pack(
 	    "{s:o, s:o, s:s, s:b, s:b, s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-	    "s:b, s:o, s:s?}",
+	    "s:b, s:o, s:s?, s:b}",
 	    "name", json_text(m->name), "raft_id", m->raft_id == 0 ? json_null() : hex(m->raft_id),
 	    "role", role_of(m, raft), "self", m->self, "voter", m->voter, "member", m->member,
 	    "linked", m->linked, "heard", m->heard, "hears_us", m->hears_us, "state",
@@ -157,7 +157,7 @@ static json_t *member(const struct member_status *m, const struct raft_view *raf
 	    known ? number(raft->commit > applied ? raft->commit - applied : 0) : json_null(),
 	    "stored", known ? number(m->stored) : json_null(), "storing", m->storing,
 	    "wall_offset_ms", wall_known ? ms_of_signed(m->wall.us) : json_null(), "refused",
-	    refusal_word(m->refusal));
+	    refusal_word(m->refusal), "dead", m->dead);
 }
 
 static json_t *members(const struct status_extra *x, const struct cluster_status *c,

@@ -230,6 +230,21 @@ TEST(limits_are_shown_when_they_are_nearly_used_up_or_were_hit)
 	buf_close(&b);
 }
 
+TEST(a_member_that_is_known_to_be_dead_is_not_cut_off)
+{
+	static const char status[] =
+	    "{\"state\":\"degraded\",\"members\":[{\"name\":\"a\",\"self\":true},"
+	    "{\"name\":\"b\",\"dead\":true,\"last_contact_ms\":4210}],\"edges\":["
+	    "{\"from\":\"b\",\"to\":\"a\",\"up\":false,\"age_ms\":4200}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, true, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), " 1   . OFF\n"));
+	assert_non_null(strstr(buf_text(&b), "OFF: b is dead"));
+	assert_null(strstr(buf_text(&b), "silent"));
+	buf_close(&b);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -243,6 +258,7 @@ int main(void)
 	    cmocka_unit_test(long_sentences_are_broken_at_80_columns),
 	    cmocka_unit_test(missing_fields_are_shown_as_unknown),
 	    cmocka_unit_test(limits_are_shown_when_they_are_nearly_used_up_or_were_hit),
+	    cmocka_unit_test(a_member_that_is_known_to_be_dead_is_not_cut_off),
 	};
 
 	return RUN_TESTS(tests);
