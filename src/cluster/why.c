@@ -90,10 +90,16 @@ static enum cause fenced_cause(const struct cluster *c, const struct raft_view *
 	return c->confirmed_term == c->released_term ? CAUSE_LEASE_GIVEN_UP : CAUSE_LEADS_NO_MORE;
 }
 
+/* Of who has just been lost that is not said any more. */
+static bool stores_nothing(const struct cluster *c, const struct member *m, int64_t now_us)
+{
+	return (is_self(c, m) || view_in_sight(c, m)) && !storing_is(m, now_us);
+}
+
 static bool all_store(const struct cluster *c, int64_t now_us)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
-		if (!storing_is(&c->members[i], now_us))
+		if (stores_nothing(c, &c->members[i], now_us))
 			return false;
 	}
 	return true;
@@ -273,7 +279,7 @@ static void add_unstored(struct why *w)
 	const unsigned majority = (unsigned)w->raft->n_voters / 2 + 1;
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		if (!storing_is(&c->members[i], w->now_us))
+		if (stores_nothing(c, &c->members[i], w->now_us))
 			add(w, "; %.60s stores nothing", c->members[i].name);
 	}
 	if (storing < majority)

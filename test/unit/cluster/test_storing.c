@@ -119,6 +119,21 @@ TEST(with_five_members_one_more_may_fail)
 	sim_free(s);
 }
 
+TEST(who_is_lost_is_not_said_to_store_nothing)
+{
+	struct sim *s = sim_serving(3, NULL);
+	const char full = a_follower(s);
+
+	sim_node(s, full)->raft.unstored = 1;
+	sim_run_ms(s, NOT_STORING_US / 1000 + 1000);
+	s->with_why = true;
+	sim_kill(s, full);
+	sim_run_ms(s, 2000);
+	assert_non_null(strstr(sim_trace(s), "has been silent"));
+	assert_null(strstr(sim_trace(s), "one more failure stops writes"));
+	sim_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -128,6 +143,7 @@ int main(void)
 	    cmocka_unit_test(who_lacks_entries_that_it_cannot_store_answers_no_reads),
 	    cmocka_unit_test(a_new_leader_that_no_majority_can_store_for_says_so),
 	    cmocka_unit_test(with_five_members_one_more_may_fail),
+	    cmocka_unit_test(who_is_lost_is_not_said_to_store_nothing),
 	};
 
 	return RUN_TESTS(tests);
