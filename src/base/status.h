@@ -31,7 +31,7 @@
 	X(NO_SPACE, "no space left on the disk")                       \
 	X(IO, "input/output error")                                    \
 	X(UNSUPPORTED, "not supported")                                \
-	X(BEHIND, "this node's disk takes nothing: ask another node")
+	X(BEHIND, "this node's disk takes nothing")
 
 enum status {
 #define STATUS_ENUM(name, text) ST_##name,

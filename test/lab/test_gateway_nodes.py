@@ -168,7 +168,7 @@ def test_its_disk_is_frozen():
 
         def refuses():  # once it has been sent as much as it may keep in memory
             lab.pour()
-            return "this node's disk takes nothing: ask another node" in str(lab.get(frozen))
+            return "this node's disk takes nothing" in str(lab.get(frozen))
         wait_until(refuses, 60, f"{frozen} refuses")
         assert client.request(there, "tools/list").status == 503
         texts = client.texts(other, "remember", word="b")
