@@ -118,11 +118,12 @@ static json_t *member_alarms(const struct member_report *r, int64_t heard_wall_m
 /* What it says of itself. null: it has said nothing. */
 static json_t *said(const struct status_extra *x, const struct core_report *one)
 {
-	const struct member_report *r = &one->said;
+	const struct member_report *r;
 	int64_t age_ms;
 
 	if (one == NULL)
 		return json_null();
+	r = &one->said;
 	age_ms = (x->now_us - one->heard_us) / 1000;
 	return json_pack(
 	    "{s:I, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "age_ms",
