@@ -37,8 +37,8 @@
 	  "A new leader serves when a majority has stored an entry of its term: too few disks "    \
 	  "take any.",                                                                             \
 	  "RB-009, A member stores nothing",                                                       \
-	  "Free space on the disks that are named, or start a member that is away; service "       \
-	  "returns by itself.")                                                                    \
+	  "Free space on the disks that are named, or look why they do not answer, or start "      \
+	  "a member that is away; service returns by itself.")                                     \
 	X(ALL_HERE, "all_here",                                                                    \
 	  "A majority confirms the leader, and every member is in sight: this node serves.",       \
 	  "RB-008, Step 3: Majority Partition Operations", "Nothing is to be done.")               \

@@ -135,6 +135,9 @@ static enum cause state_cause(const struct cluster *c, const struct raft_view *r
 			return CAUSE_LINK_CUT;
 		return state == CLUSTER_SERVING ? CAUSE_ALL_HERE : CAUSE_SOME_AWAY;
 	case CLUSTER_FENCED:
+		if (fenced_cause(c, raft, now_us) == CAUSE_NO_LEADER &&
+		    too_few_store(c, raft, now_us))
+			return CAUSE_TOO_FEW_STORE;
 		return fenced_cause(c, raft, now_us);
 	default:
 		return CAUSE_STOPPED;
@@ -325,7 +328,8 @@ static void fenced(struct why *w)
 	if (w->cause == CAUSE_NEVER_CONFIRMED)
 		add(w, "no majority confirmed a leader since the start %s ago; ",
 		    why_span(w->now_us - c->started_us, span));
-	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER)
+	else if (w->cause == CAUSE_MINORITY || w->cause == CAUSE_NO_LEADER ||
+	         w->cause == CAUSE_TOO_FEW_STORE)
 		add(w, "lease of leader %.60s in term %" PRIu64 " ended %s ago; ", leader,
 		    c->confirmed_term, why_span(w->now_us - c->confirmed_end_us, span));
 	else if (w->cause == CAUSE_TOO_STRICT)
@@ -339,6 +343,8 @@ static void fenced(struct why *w)
 	else
 		add(w, "this node leads term %" PRIu64 " no more; ", c->confirmed_term);
 	add_sight(w);
+	if (w->cause == CAUSE_TOO_FEW_STORE)
+		add_unstored(w);
 }
 
 static void stopped(struct why *w)

@@ -273,6 +273,19 @@ def test_frozen_file_system():
         hangs(c, c.leader())
 
 
+def test_alone_with_a_frozen_member():
+    """who is left with a member that cannot vote names that one's disk, and promises no election"""
+    with FrozenDisks() as c:
+        frozen = c.leader()
+        left, away = c.others(frozen)
+        c.stick(frozen)
+        c.wait_put(left, 1)
+        wait_until(lambda: "disk_hangs" in alarms_of(left, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
+        away.kill9()
+        wait_until(lambda: "too few disks" in " ".join(left.run("erlmcp-admin", "explain").stdout.split()), 60,
+                   "explain names the disks")
+
+
 def test_return_beside_a_frozen_leader():
     """that a member came back is written down, and no heartbeat waits for that"""
     with FrozenDisks() as c:
