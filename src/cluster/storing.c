@@ -43,7 +43,7 @@ static void tell(struct cluster *c, struct member *m, const struct progress *p)
 	    c, m, ALARM_NOT_STORING,
 	    "%.100s has stored nothing behind entry %" PRIu64 ", and may not count for a "
 	    "majority when one more member is lost: its disk is full, hangs or is gone; its "
-	    "own alarm says which, and what to do (`erlmcp-admin cluster status`)",
+	    "own alarm in `erlmcp-admin cluster status` says which, and what to do",
 	    m->name, p->stored);
 }
 
