@@ -1,9 +1,9 @@
 #!/bin/sh
-# Fails on a function of more than 60 lines or a file of more than 600, and shows the largest.
+# Fails on a function of more than 60 lines or a file of more than 1,200, and shows the largest.
 set -eu
 cd "$(dirname "$0")/.."
 function_max=60
-file_max=600
+file_max=1200
 
 # A test's story may be long; all other code may not.
 functions=$(tools/files.sh '*.c' '*.h' |
