@@ -14,13 +14,58 @@ shift_lib = shared_library('wallclock', 'wallclock.c')
 
 python = find_program('python3')
 lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1'}
-# These wait more than they work, and look at no time shorter than seconds: two of them run at once.
-in_company = ['addresses', 'examples', 'files', 'gateway_http', 'incident', 'mcp_failures', 'members', 'operators', 'page', 'recover', 'refusals', 'rescue', 'runbooks', 'skills', 'state', 'status', 'upgrade']
-alone = ['balancers', 'gateway', 'gateway_nodes', 'mcp', 'erlang', 'stdio', 'network', 'audit', 'clients', 'cluster', 'disks', 'errors', 'events', 'links', 'metrics', 'strangers']
-foreach name : in_company + alone
-  test('lab ' + name, python, args: files('test_' + name + '.py'), suite: 'lab', protocol: 'tap',
-    env: lab_env, depends: [wire_exe, writer_exe, next_exe, events_exe, freeze_exe, shift_lib], timeout: 400,
-    is_parallel: name in in_company, priority: name in in_company ? 1 : 0)
+
+# One line per test_NAME.py: name, area, scheduling.
+#
+# `make test` runs the area 'core' and `make test-system` runs the others. 'core' and 'gateway' use
+# the sanitizer build, so tests that measure memory or latency belong in 'load'. A file may run in
+# parallel with others if it mostly waits and depends on no interval shorter than a few seconds.
+parallel = true
+serial = false
+lab_tests = [
+  ['gateway', 'core', serial],
+  ['mcp', 'core', serial],
+  ['mcp_failures', 'core', serial],
+
+  ['erlang', 'gateway', serial],
+  ['examples', 'gateway', parallel],
+  ['gateway_http', 'gateway', parallel],
+  ['gateway_nodes', 'gateway', serial],
+  ['operators', 'gateway', parallel],
+  ['stdio', 'gateway', serial],
+
+  ['balancers', 'load', serial],
+  ['events', 'load', serial],
+  ['strangers', 'load', serial],
+
+  ['addresses', 'cluster', parallel],
+  ['audit', 'cluster', serial],
+  ['clients', 'cluster', serial],
+  ['cluster', 'cluster', serial],
+  ['errors', 'cluster', serial],
+  ['links', 'cluster', serial],
+  ['members', 'cluster', parallel],
+  ['network', 'cluster', serial],
+  ['state', 'cluster', parallel],
+
+  ['disks', 'storage', serial],
+  ['files', 'storage', parallel],
+  ['recover', 'storage', parallel],
+  ['rescue', 'storage', parallel],
+
+  ['incident', 'operations', parallel],
+  ['metrics', 'operations', serial],
+  ['page', 'operations', parallel],
+  ['refusals', 'operations', parallel],
+  ['runbooks', 'operations', parallel],
+  ['skills', 'operations', parallel],
+  ['status', 'operations', parallel],
+  ['upgrade', 'operations', parallel],
+]
+foreach entry : lab_tests
+  test('lab ' + entry[0], python, args: files('test_' + entry[0] + '.py'), suite: ['lab', 'area-' + entry[1]],
+    protocol: 'tap', env: lab_env, depends: [wire_exe, writer_exe, next_exe, events_exe, freeze_exe, shift_lib],
+    timeout: 400, is_parallel: entry[2], priority: entry[2] ? 1 : 0)
 endforeach
 test('short drill', python, args: [files('drill.py'), '--cuts', '4',
   '--history', meson.current_build_dir() / 'history.jsonl'], suite: 'lab',
