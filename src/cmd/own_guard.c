@@ -69,6 +69,7 @@ static int live(const struct guard *g, unsigned number, int log, pid_t guard)
 		if (cli_load(g->c, CLI_RUN) != CLI_OK)
 			return EXIT_START;
 	}
+	g->c->config.values.local = true;
 	return run_node(g->c, false);
 }
 

@@ -88,6 +88,10 @@ struct node_config {
 	char mcp_token[CONFIG_COOKIE_MAX]; /* that MCP clients show; "": none */
 	char mcp_hosts[CONFIG_PATH_MAX];   /* names of this service for them, beside localhost */
 	int64_t mcp_session_ms;            /* that nobody uses; 0: for ever */
+
+	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
+	 * serves the user who started it. Deliberately not a configuration key. */
+	bool local;
 };
 
 enum config_type {

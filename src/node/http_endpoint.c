@@ -212,10 +212,11 @@ static enum status open_skills(struct node *n, char why[SKILLS_WHY_MAX])
 static enum status open_servers(struct node *n, char why[SERVERS_WHY_MAX])
 {
 	const struct servers_ops ops = {.arg = n, .log = log_server};
+	const struct servers_options options = {.local = n->config->local};
 
 	return n->config->mcp_config[0] == '\0'
 	           ? ST_OK
-	           : servers_open(n->config->mcp_config, &ops, &n->servers, why);
+	           : servers_open(n->config->mcp_config, &options, &ops, &n->servers, why);
 }
 
 /* What MCP clients find here. False: told to the log. */

@@ -381,7 +381,8 @@ void servers_watch(struct servers *all, const struct call_owner *c, const char *
 
 /* --- Begin and end ------------------------------------------------------------------------- */
 
-enum status servers_open(const char *path, const struct servers_ops *ops, struct servers **ret,
+enum status servers_open(const char *path, const struct servers_options *options,
+                         const struct servers_ops *ops, struct servers **ret,
                          char why[SERVERS_WHY_MAX])
 {
 	struct servers *s = calloc(1, sizeof *s);
@@ -389,6 +390,7 @@ enum status servers_open(const char *path, const struct servers_ops *ops, struct
 
 	if (s == NULL)
 		return ST_NOMEM;
+	s->options = *options;
 	s->ops = *ops;
 	queue_init(&s->servers);
 	st = servers_load(s, path, why);

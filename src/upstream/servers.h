@@ -37,11 +37,17 @@ struct servers_ops {
 	int64_t (*now_us)(void *arg); /* a monotonic clock */
 };
 
+/* Properties of the node that affect how the configuration file is interpreted. */
+struct servers_options {
+	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
+};
+
 /* Read the file. Nothing runs yet but a guard, which ends what is left when this process is killed:
  * so do it before there is much memory. log: what is passed over. ST_INVALID, ST_NOMEM: why names
  * the file, the server and the rule. */
-CHECKED enum status servers_open(const char *path, const struct servers_ops *ops,
-                                 struct servers **ret, char why[SERVERS_WHY_MAX]);
+CHECKED enum status servers_open(const char *path, const struct servers_options *options,
+                                 const struct servers_ops *ops, struct servers **ret,
+                                 char why[SERVERS_WHY_MAX]);
 /* From now on they run on this loop, whose thread calls all that follows. */
 void servers_run_on(struct servers *all, struct uv_loop_s *loop, const struct servers_ops *ops,
                     struct catalog *into);

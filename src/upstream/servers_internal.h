@@ -41,6 +41,7 @@ enum {
 };
 
 struct servers {
+	struct servers_options options;
 	struct servers_ops ops;
 	struct uv_loop_s *loop;
 	struct child_guard *guard;

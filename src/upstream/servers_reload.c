@@ -159,7 +159,7 @@ static void take(struct servers *all, struct servers *next)
 
 static void reload(struct servers *all)
 {
-	struct servers next = {.ops = all->ops};
+	struct servers next = {.options = all->options, .ops = all->ops};
 	char text[SERVERS_WHY_MAX + 64];
 	char why[SERVERS_WHY_MAX] = "out of memory";
 	struct queue *front;

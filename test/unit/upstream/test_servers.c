@@ -37,7 +37,7 @@ static enum status read_text(struct reading *r, const char *text)
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 	(void)close(fd);
-	st = servers_open(path, &ops, &r->servers, r->why);
+	st = servers_open(path, &(struct servers_options){0}, &ops, &r->servers, r->why);
 	(void)unlink(path);
 	/* Behind the file's name. */
 	if (strstr(r->why, path) != NULL)
