@@ -23,21 +23,14 @@ crypto_dep = dependency('libcrypto')
 threads_dep = dependency('threads')
 xxhash_dep = dependency('libxxhash')
 
-raft_dep = dependency('raft', version: '>=0.22.1', required: false)
-if not raft_dep.found()
-  error('libraft 0.22.1 or later was not found (Debian 12 main has only 0.15.0, which has a known split-brain bug): `make deps` installs it.')
-endif
-# The packaged pkg-config file states no reliable version: ask the header itself.
-if not cc.compiles('''#include <raft.h>
-    #ifndef RAFT_VERSION_NUMBER
-    #error no version
-    #endif
-    #if RAFT_VERSION_NUMBER < 2201
-    #error too old
-    #endif
-    int main(void) { return 0; }''', dependencies: raft_dep, name: 'libraft is 0.22.1 or later')
-  error('libraft is older than 0.22.1: earlier versions can elect two leaders in one term ' +
-    '(Debian 12: install it from backports; `make deps` does it).')
+# src/consensus depends on internals of this exact release (doc/decisions/0003). The header is
+# checked too, because it can come from a different installation than the pkg-config file.
+raft_dep = dependency('raft', version: '==0.22.1', required: false)
+if not raft_dep.found() or not cc.compiles('''#include <raft.h>
+    _Static_assert(RAFT_VERSION_NUMBER == 2201, "unsupported libraft");''',
+    dependencies: raft_dep, name: 'libraft is 0.22.1')
+  error('erlmcp requires exactly libraft 0.22.1. Run `make deps` to install it (from backports ' +
+    'on Debian 12). See doc/decisions/0003-libraft-behind-a-guard.md.')
 endif
 
 ei_dep = declare_dependency(

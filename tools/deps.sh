@@ -26,13 +26,13 @@ installed() {
 		awk '$1 == "installed" { print $2; exit }'
 }
 
-# Is a requirement ("a", "a|b" or "a>=version") met?
+# Is a requirement ("a", "a|b" or "a=version") met?
 is_met() {
-	for name in $(echo "${1%%>=*}" | tr '|' ' '); do
+	for name in $(echo "${1%%=*}" | tr '|' ' '); do
 		have=$(installed "$name")
 		[ -n "$have" ] || continue
 		case $1 in
-		*'>='*) dpkg --compare-versions "$have" ge "${1#*>=}" && return 0 ;;
+		*=*) [ "${have%-*}" = "${1#*=}" ] && return 0 ;;
 		*) return 0 ;;
 		esac
 	done
@@ -148,7 +148,7 @@ allow_services() {
 
 # The package to install for a requirement.
 choose() {
-	name=${1%%>=*}
+	name=${1%%=*}
 	for name in $(echo "$name" | tr '|' ' '); do
 		[ -n "$(candidate "$name")" ] && break
 	done
@@ -170,14 +170,14 @@ echo "deps: installing $(echo "$wanted" | tr '\n' ' ')"
 as_root apt-get -q update
 for want in $wanted; do
 	case $want in
-	'libraft-dev>='*)
-		least=${want#*>=}
-		if ! dpkg --compare-versions "$(candidate libraft-dev)" ge "$least"; then
+	libraft-dev=*)
+		pinned=${want#*=}
+		if dpkg --compare-versions "$(candidate libraft-dev)" lt "$pinned"; then
 			add_backports
 		fi
-		if ! dpkg --compare-versions "$(candidate libraft-dev)" ge "$least"; then
-			fail "no source of this machine has libraft-dev $least or later"
-		fi
+		offered=$(candidate libraft-dev)
+		[ "${offered%-*}" = "$pinned" ] ||
+			fail "erlmcp requires exactly libraft-dev $pinned, but apt offers ${offered:-none}"
 		;;
 	esac
 done

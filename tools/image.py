@@ -22,6 +22,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 # The node's user. A number that no host has by accident: a data volume shows whose it is.
 USER_ID = 10001
 SIZE_MAX = 40 << 20
+LIBRAFT_VERSION = "0.22.1"
 CAP_NET_ADMIN = 12
 CAP_NET_RAW = 13
 
@@ -227,6 +228,15 @@ def add_origins(root, name="packages.txt"):
             root.foreign(licence, os.path.realpath(licence), 0o644)
 
 
+def check_libraft():
+    """The image copies the installed libraft, which may have been upgraded since the build."""
+    version = subprocess.run(["dpkg-query", "-W", "-f", "${Version}", "libraft0"],
+                             capture_output=True, text=True, check=False).stdout
+    if version.partition("-")[0] != LIBRAFT_VERSION:
+        raise Missing(f"erlmcp requires exactly libraft0 {LIBRAFT_VERSION}, "
+                      f"but {version or 'none'} is installed")
+
+
 def made_at():
     """The time of all files: that of the commit, or SOURCE_DATE_EPOCH; 0 where neither is known."""
     if "SOURCE_DATE_EPOCH" in os.environ:
@@ -249,6 +259,7 @@ def save(root, output, size_max):
 def main(build, output):
     root = Root()
     try:
+        check_libraft()
         add_base(root)
         add_release(root, os.path.abspath(build))
         add_programs(root)

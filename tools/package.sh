@@ -2,7 +2,7 @@
 # Makes a Debian package of a build: tools/package.sh BUILD_DIR OUTPUT_DIR
 #
 # Programs are below /opt/erlmcp, where the runbooks expect them; data, log and settings where
-# Debian has them; libraft before 0.22.1 can elect two leaders in a term. epmd and erl are not put on the PATH: they would hide those of Erlang.
+# Debian has them. epmd and erl are not put on the PATH: they would hide those of Erlang.
 set -eu
 cd "$(dirname "$0")/.."
 build=$1
@@ -37,10 +37,12 @@ lay_out() {
 }
 
 # The libraries' packages, as dpkg knows them. It wants a source package around it: an empty one.
+# libraft is limited to Debian revisions of 0.22.1; the upper bound also excludes 0.22.1+git.
 depends() {
 	mkdir -p "$output/debian"
 	echo "Source: erlmcp" >"$output/debian/control"
-	(cd "$output" && dpkg-shlibdeps -O root/opt/erlmcp/bin/*) | sed -n -e 's/libraft0 (>= 0.22.0)/libraft0 (>= 0.22.1)/' -e 's/^shlibs:Depends=//p'
+	(cd "$output" && dpkg-shlibdeps -O root/opt/erlmcp/bin/*) |
+		sed -n -e 's/libraft0[^,]*/libraft0 (>= 0.22.1), libraft0 (<< 0.22.1+)/' -e 's/^shlibs:Depends=//p'
 }
 
 describe() {
