@@ -46,6 +46,8 @@ from history import lincheck
 from lab import Lab, boottime
 from load import Load, events_since
 from stalls import Stalls
+
+import tap
 from streams import Streams
 
 POLL_S = 0.005
@@ -91,9 +93,9 @@ async def until(condition, timeout):
 
 
 def excused(margin, missing, stalls):
-    """Stalls of the machine (seconds) can be why a round tells nothing: no margin is worse than they."""
+    """Whether a stall (seconds) explains a timeout, or the late log entry behind a negative margin."""
     late = margin is not None and margin <= 0
-    return bool(stalls) and bool(late or missing) and not (late and -margin > 1000 * sum(stalls))
+    return bool(stalls) and bool(late or missing) and not (late and -margin > 1000 * max(stalls))
 
 
 class Drill:
@@ -189,7 +191,7 @@ class Drill:
             margin = measured.get("margin")
             if left == 0 or not excused(margin, missing, stalls.seen):
                 break
-            print(f"a round is made again, margin {margin} ms, {missing}: {stalls}", flush=True)
+            tap.retried("drill round", f"{stalls}: margin {margin} ms, {missing}")
             again = await self.settled(HEAL_MAX_S) or leader
             victim = again if victim is leader else self.lab.others(again)[0]
             leader = again

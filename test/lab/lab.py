@@ -23,6 +23,7 @@ import tempfile
 import time
 
 import fabric
+import sanitizers
 import tap
 
 COOKIE = "lab-cookie"
@@ -303,8 +304,23 @@ class Lab:
         try:
             if kind not in (None, SystemExit, KeyboardInterrupt, tap.Skip):
                 self.show_logs()
+            elif kind is None and sanitizers.checks_leaks(self.program("erlmcp")):
+                self.stop_gracefully()
         finally:
             self.close()
+
+    def stop_gracefully(self):
+        """Stop the running nodes with SIGTERM: LeakSanitizer only checks a process that exits."""
+        nodes = [node for node in self.nodes if node.running()]
+        for node in nodes:
+            node.signal(signal.SIGCONT)
+            node.signal(signal.SIGTERM)
+        try:
+            codes = {node: node.wait_exit() for node in nodes}
+            assert not any(codes.values()), f"exit codes after SIGTERM: {codes}"
+        except AssertionError:
+            self.show_logs()
+            raise
 
     def close(self):
         for node in self.nodes:

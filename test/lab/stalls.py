@@ -1,26 +1,26 @@
-"""Did the machine stand still? For stories whose premise is one that does not.
+"""Retry a test whose timing premise failed while the machine was stalled.
 
     @steady
-    def test_nobody_is_fenced():
+    def test_no_node_is_fenced():
         ...
         premise(not fenced, fenced)
 
-A node that gets no processor for longer than a lease is fenced, and has to be: such a story is
-told again, a few times at most, but only when a premise broke and a stall was seen, and it says
-so. When long stalls broke it each time, it cannot be told on this machine, and counts as skipped.
-What must hold on any machine is asserted and never told again.
+A node that gets no CPU time for longer than its lease must be fenced, so some expectations hold
+only on a responsive machine. State those with premise(). State safety properties with assert,
+before any premise about the same result: assertions are never retried.
 
-A stall is a thread, one on each processor, that sleeps for a moment and wakes late (busy or stolen
-processors, a paused machine), or a child of ours (a node, the wire) that waited for a processor,
-or in its loop for the disk, as a node does for its vote and when it joins.
+Stalls are measured by a separate process that times its own sleeps and disk writes. It never
+inspects the processes under test, so a node that blocks cannot excuse itself. A stall only earns
+another attempt: a test that never passes fails.
 
-    stalls.py PID        what watches, a process of its own: prints the seconds of each stall
+Run as a program, this file is that probe. It prints the duration of each stall in seconds.
 """
 
 import functools
 import os
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
@@ -28,52 +28,22 @@ import fabric
 import tap
 
 ATTEMPTS = 5
-NAP_S = 0.01
-STALL_S = 0.04  # a fifth of an election timeout
-LONG_S = 0.15  # no wonder that somebody was fenced
-CHILDREN_S = 0.1
+CPU_INTERVAL_S = 0.01
+CPU_STALL_S = 0.04  # a fifth of an election timeout
+DISK_INTERVAL_S = 0.05
+DISK_STALL_S = 0.1
 CALM_S = 2
 CALM_MAX_S = 20
+CALM_STALL_S = 0.15
 
 
 class Premise(AssertionError):
-    """What holds unless the machine stalls."""
+    """An expectation failed that holds unless the machine stalls."""
 
 
 def premise(condition, why):
     if not condition:
         raise Premise(str(why))
-
-
-def children(parent):
-    """Process ids of the children of a process, but ourselves."""
-    found = []
-    for name in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            with open(f"/proc/{name}/stat", encoding="ascii", errors="replace") as file:
-                its = int(file.read().rpartition(")")[2].split()[1])
-        except (OSError, IndexError):
-            continue  # it has ended meanwhile
-        if its == parent and int(name) != os.getpid():
-            found.append(int(name))
-    return found
-
-
-def waited(pid):
-    """Seconds for which a process has waited for a processor so far; None: not known."""
-    try:
-        with open(f"/proc/{pid}/schedstat", encoding="ascii") as file:
-            return int(file.read().split()[1]) / 1e9
-    except (OSError, IndexError, ValueError):
-        return None
-
-
-def waits_for_disk(pid):
-    try:
-        with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
-            return file.read().rpartition(")")[2].split()[0] == "D"
-    except (OSError, IndexError):
-        return False
 
 
 def stolen():
@@ -85,64 +55,54 @@ def stolen():
         return 0.0
 
 
-def watch_processor(cpu):
+def report_delays(interval_s, threshold_s, operation=lambda: None):
+    """Sleep and run the operation in a loop; print by how much a late iteration overran."""
+    previous = time.monotonic()
+    while True:
+        time.sleep(interval_s)
+        operation()
+        now = time.monotonic()
+        if (delay := now - previous - interval_s) > threshold_s:
+            os.write(1, b"%.4f\n" % delay)  # one write, so lines of different threads do not mix
+        previous = now
+
+
+def probe_cpu(cpu):
     os.sched_setaffinity(threading.get_native_id(), {cpu})
-    while True:
-        since = time.monotonic()
-        time.sleep(NAP_S)
-        late = time.monotonic() - since - NAP_S
-        if late > STALL_S:
-            print(late, flush=True)
+    report_delays(CPU_INTERVAL_S, CPU_STALL_S)
 
 
-def watch_children(parent):
-    before, blocked, looked = {}, {}, 0.0
-    while True:
-        time.sleep(NAP_S)
-        if time.monotonic() - looked > CHILDREN_S:
-            looked = time.monotonic()
-            before = {pid: before.get(pid) for pid in children(parent)}
-        for pid, then in before.items():
-            now = waited(pid)
-            if None not in (now, then) and now - then > STALL_S:
-                print(now - then, flush=True)
-            before[pid] = now
-            if waits_for_disk(pid):
-                blocked.setdefault(pid, time.monotonic())
-            elif pid in blocked and (span := time.monotonic() - blocked.pop(pid)) > STALL_S:
-                print(span, flush=True)
-
-
-def watch(parent):
-    """Print stalls until we are ended."""
+def probe():
+    """Probe each CPU, and the file system that holds the data directories, until terminated."""
     fabric.die_with_parent()
-    print("ready", flush=True)
-    for cpu in os.sched_getaffinity(0):
-        threading.Thread(target=watch_processor, args=(cpu,), daemon=True).start()
-    watch_children(parent)
+    with tempfile.TemporaryFile() as file:
+        def sync():
+            os.pwrite(file.fileno(), b"x", 0)
+            os.fsync(file.fileno())
+        print("ready", flush=True)
+        for cpu in os.sched_getaffinity(0):
+            threading.Thread(target=probe_cpu, args=(cpu,), daemon=True).start()
+        report_delays(DISK_INTERVAL_S, DISK_STALL_S, sync)
 
 
 class Stalls:
-    """Stalls while a block runs; known when it is over."""
+    """Runs the probe during a block. Afterwards, `seen` has the stall durations in seconds."""
 
     def __init__(self):
         self.seen = []
-        self.watcher = None
+        self.probe = None
         self.stolen = 0.0
 
     def __enter__(self):
         self.stolen = stolen()
-        self.watcher = subprocess.Popen([sys.executable, os.path.abspath(__file__),
-                                         str(os.getpid())], stdout=subprocess.PIPE,
-                                        stderr=subprocess.DEVNULL, text=True)
-        self.watcher.stdout.readline()  # it is ready
+        self.probe = subprocess.Popen([sys.executable, os.path.abspath(__file__)],
+                                      stdout=subprocess.PIPE, bufsize=0)
+        assert self.probe.stdout.readline() == b"ready\n", "the stall probe did not start"
         return self
 
     def __exit__(self, *_what):
-        self.watcher.terminate()
-        lines = self.watcher.communicate()[0].splitlines()
-        # The last line may have been cut short.
-        self.seen = [float(line) for line in lines if line.count(".") == 1 and line[-1].isdigit()]
+        self.probe.terminate()
+        self.seen = [float(line) for line in self.probe.communicate()[0].splitlines()]
         self.stolen = stolen() - self.stolen
 
     def worst(self):
@@ -156,36 +116,34 @@ class Stalls:
 
 
 def await_calm():
-    """Let a burst of work pass by, if it does."""
+    """Wait, for a bounded time, until the machine stops stalling."""
     end = time.monotonic() + CALM_MAX_S
     while time.monotonic() < end:
         with Stalls() as stalls:
             time.sleep(CALM_S)
-        if stalls.worst() < LONG_S:
+        if stalls.worst() < CALM_STALL_S:
             return
 
 
 def steady(test):
-    """Tell a story again when one of its premises broke and the machine had stalled."""
+    """Retry the test if a premise fails and the probe saw a stall during that attempt."""
     @functools.wraps(test)
-    def told():
-        always = True
-        for left in reversed(range(ATTEMPTS)):
+    def with_retries():
+        for attempt in range(1, ATTEMPTS + 1):
             stalls = Stalls()
             try:
                 with stalls:
                     return test()
+            except tap.Skip as why:
+                assert attempt == 1, f"skipped after a failed attempt: {why}"
+                raise
             except Premise as why:
-                always = always and stalls.worst() >= LONG_S
-                if not stalls.seen or not left and not always:
-                    raise Premise(f"{why} ({stalls})") from why
-                if not left:
-                    raise tap.Skip(f"{stalls}, as {ATTEMPTS - 1} times before: {why}") from why
-                print(f"# told again, {stalls}: {why}", flush=True)
-                tap.forget()
+                if not stalls.seen or attempt == ATTEMPTS:
+                    raise Premise(f"{why} (attempt {attempt}, {stalls})") from why
+                tap.retried(test.__name__, f"{stalls}: {why}")
                 await_calm()
-    return told
+    return with_retries
 
 
 if __name__ == "__main__":
-    watch(int(sys.argv[1]))
+    probe()

@@ -10,7 +10,10 @@ import sys
 import time
 import traceback
 
+import sanitizers
+
 LINE_MAX = 400
+REPORT_LINES_MAX = 120
 _notes = []
 _running = []
 
@@ -27,8 +30,9 @@ def note(text):
         print(text, flush=True)
 
 
-def forget():
-    """The story is told from its beginning."""
+def retried(name, why):
+    """Record a retry for tools/tally.py, and discard the notes of the failed attempt."""
+    print(f"# RETRY {name}: {' '.join(why.split())[:LINE_MAX]}", flush=True)
     _notes.clear()
 
 
@@ -65,7 +69,8 @@ def run(number, name, test):
     _notes.clear()
     _running.append(name)
     try:
-        test()
+        with sanitizers.checked():
+            test()
         print(f"ok {number} - {name} ({time.monotonic() - since:.1f} s)", flush=True)
     except Skip as why:
         print(f"ok {number} - {name} # SKIP {' '.join(str(why).split())[:LINE_MAX]}", flush=True)
@@ -73,6 +78,8 @@ def run(number, name, test):
         say(f"not ok {number} - {name}")
         tell([line[:LINE_MAX] for line in
               [reason(why)[:4 * LINE_MAX], *places(why), *str(why).splitlines()[1:20], *_notes]])
+        if isinstance(why, sanitizers.SanitizerError):
+            tell(why.report.splitlines()[:REPORT_LINES_MAX])
         return why
     finally:
         _running.clear()
@@ -85,6 +92,8 @@ def main(names):
              if name.startswith("test_") and callable(value)]
     if len(sys.argv) > 1:
         tests = [test for test in tests if any(word in test.__name__ for word in sys.argv[1:])]
+    if not tests:
+        sys.exit(f"no test matches {sys.argv[1:]}")
     print(f"1..{len(tests)}", flush=True)
     failed = []
     for number, test in enumerate(tests, 1):

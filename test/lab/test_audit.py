@@ -90,6 +90,11 @@ def nothing_found(said):
     return "status => consistent" in said and "not_compared => []" in said
 
 
+def assert_no_divergence(output):
+    """A stall can leave a comparison incomplete, but it cannot make healthy replicas differ."""
+    assert not re.search(r"=> (inconsistent|differs|damaged|starts_over|replaced)", output), output
+
+
 @steady
 def test_consistent():
     """all doors tell that three nodes are equal at one index; without one of them it is named"""
@@ -98,8 +103,10 @@ def test_consistent():
         assert f"sessions => {SESSIONS + 1}" in said, said
         assert all(node.name in said for node in c.nodes), said
         rpc = c.nodes[2].run("erlmcp", "rpc", "erlmcp_session_ha", "validate_consistency")
+        assert_no_divergence(rpc.stdout + rpc.stderr)
         premise("status => consistent" in rpc.stdout, rpc.stdout + rpc.stderr)
         said = c.nodes[0].eval("erlmcp_cluster_sync:trigger_full_sync().")
+        assert_no_divergence(said)
         premise(said.count("action => verified") == 3, said)
         gone = c.follower()
         left = c.others(gone)[0]
@@ -141,6 +148,7 @@ def test_full_sync_sees_the_end():
                                       timeout=2 * PATIENCE_S)
         said = done.stdout
         assert said.count("action => verified") < 3 or c.started_over(victim, since), said
+        assert said.count("action => replaced") <= 1, said
         premise(done.returncode == 0 and said.startswith("{ok"), said + done.stderr)
         premise(said.count("action => verified") == 2 and "action => replaced" in said, said)
         assert victim.log.grep("rejoins as a new incarnation", since), "it was not replaced"
@@ -156,6 +164,7 @@ def test_full_sync_sees_the_end():
         c.damage(victim, 2)
         done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
                           timeout=2 * PATIENCE_S)
+        assert done.stdout.count("action => verified") < 3 or c.started_over(victim, since), done.stdout
         premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
         assert done.returncode != 0, done.returncode
         c.wait_replaced(victim, since)
@@ -181,6 +190,7 @@ def test_no_majority_no_reset():
             c.damage(victim, 2)
         said = c.validate(c.leader())
         assert not nothing_found(said), said
+        assert not any(node.log.grep("rejoins as a new incarnation") for node in c.nodes), said
         premise("majority => false" in said and said.count("outcome => damaged") == 2, said)
         for victim in victims:
             c.wait_fenced(victim)
@@ -199,6 +209,7 @@ def test_sync_status():
     """how far each member is, for operators: a table, JSON, lines, and a node that comes back"""
     with Audited(3) as c:
         done = c.nodes[0].run("erlmcp-admin", "cluster", "sync", "--full")
+        assert_no_divergence(done.stdout + done.stderr)
         premise(done.returncode == 0 and "verified" in done.stdout, done.stdout + done.stderr)
         done = c.nodes[1].run("erlmcp-admin", "cluster", "sync", "--json")
         premise(done.stdout.startswith("{"), done.stdout + done.stderr)

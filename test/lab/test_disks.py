@@ -309,7 +309,8 @@ def test_frozen_with_nothing_to_store():
         assert asked.returncode == 1, asked
         wait_until(lambda: "stores nothing" in leader.status().get("why", ""), 60, "it does not count")
         asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
-        premise(asked.returncode == 1 and f"{frozen} stores nothing" in " ".join((asked.stdout + asked.stderr).split()), asked)
+        assert asked.returncode == 1, asked
+        premise(f"{frozen} stores nothing" in " ".join((asked.stdout + asked.stderr).split()), asked)
         c.wait_put(leader, 1)
         assert "disk_hangs" in alarms_of(frozen, frozen)
 

@@ -143,7 +143,10 @@ def test_a_read_runs_beside_its_confirmation():
                 wait_until(lambda name=name, mark=mark: name == "remember" or calls.grep(name, since=mark), 30, f"{name} has begun")
             write, look, ask = posts
             assert calls.grep(".", since=mark) == ["look", "greet"]
-            premise(not select.select([write.sock, look.sock, ask.sock], [], [], 0.05)[0], "an answer has left")
+            readable = select.select([post.sock for post in posts], [], [], 0.05)[0]
+            early = [post.getresponse().status for post in posts if post.sock in readable]
+            assert all(status == 503 for status in early), f"responses without a quorum: {early}"
+            premise(not early, "the node was fenced before its peers resumed")
             for node in lab.nodes[1:]:
                 node.cont()
             assert client.listen(0, look.getresponse())["result"]["content"][0]["text"] == "done"

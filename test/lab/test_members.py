@@ -246,7 +246,6 @@ def test_replace_dead():
         c.wait_put(new, 6)
 
 
-@steady
 def test_standby_takes_over():
     """a standby votes instead of a voter that stays away, which is the standby when it returns"""
     with Members(newcomers=1, ERLMCP_STANDBY_AFTER="2") as c:
@@ -263,7 +262,7 @@ def test_standby_takes_over():
         killed = time.monotonic()
         away.kill9()
         c.wait_roles(sorted(n.host for n in rest), [away.host], among=rest)
-        premise(time.monotonic() - killed >= 2, "not before its time")
+        assert time.monotonic() - killed >= 2, "the standby was promoted before ERLMCP_STANDBY_AFTER"
         wait_until(lambda: any(n.log.grep("has been away for .*, standby .* is ready")
                                for n in rest), PATIENCE_S, "a log tells why")
         # What it was for: one more may go now.

@@ -1,0 +1,47 @@
+"""Collect sanitizer reports from every process that a test starts.
+
+The options are passed in the environment, so they also reach processes that the test does not
+manage, such as the nodes of `erlmcp serve`. They have no effect on a build without sanitizers.
+"""
+
+import contextlib
+import functools
+import os
+import pathlib
+import re
+import tempfile
+from unittest import mock
+
+# With GCC, UBSan writes only its summary line to log_path. The details go to standard error.
+OPTIONS = {"ASAN_OPTIONS": "detect_leaks=1", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1"}
+REPORT = re.compile(r"ERROR: \w+Sanitizer|SUMMARY: |runtime error: |fatal error|CHECK failed")
+
+
+class SanitizerError(AssertionError):
+    """A process reported a memory error, a leak or undefined behavior."""
+
+    def __init__(self, report):
+        summaries = dict.fromkeys(re.findall(r"SUMMARY: (.*)", report))
+        super().__init__("; ".join(summaries) or "incomplete report")
+        self.report = report
+
+
+@functools.cache
+def checks_leaks(program):
+    """Whether a program was built with AddressSanitizer, which checks for leaks at exit."""
+    return b"__asan_init" in pathlib.Path(program).read_bytes()
+
+
+@contextlib.contextmanager
+def checked():
+    """Raise SanitizerError if a process started in the block reports, however the block ends."""
+    with tempfile.TemporaryDirectory(prefix="erlmcp-sanitizers-") as directory:
+        options = {name: f"{os.environ.get(name, '')}:{value}:log_path={directory}/report"
+                   for name, value in OPTIONS.items()}
+        try:
+            with mock.patch.dict(os.environ, options):
+                yield
+        finally:
+            logs = [path.read_text(errors="replace") for path in sorted(pathlib.Path(directory).iterdir())]
+            if reports := [log for log in logs if REPORT.search(log)]:
+                raise SanitizerError("\n".join(reports))
