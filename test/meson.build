@@ -1,4 +1,5 @@
-cmocka_dep = dependency('cmocka')
+# Without cmocka, the targets that use it are left out. The test builds require it (tools/build.sh).
+cmocka_dep = dependency('cmocka', required: get_option('unit_tests'), disabler: true)
 test_inc = include_directories('support', '.')
 
 subdir('unit/address')
@@ -32,3 +33,5 @@ subdir('lab')
 subdir('runbook')
 subdir('deploy')
 subdir('containers')
+subdir('harness')
+subdir('release')

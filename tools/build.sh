@@ -8,9 +8,9 @@ dir=${BUILD:-build}/$kind
 
 case $kind in
 release) set -- ;;
-asan) set -- -Db_sanitize=address,undefined -Doptimization=1 ;;
-clang) set -- ;;
-tsan) set -- -Db_sanitize=thread -Doptimization=1 ;;
+asan) set -- -Dunit_tests=enabled -Db_sanitize=address,undefined -Doptimization=1 ;;
+clang) set -- -Dunit_tests=enabled ;;
+tsan) set -- -Dunit_tests=enabled -Db_sanitize=thread -Doptimization=1 ;;
 fuzz)
 	set -- -Dfuzz=true -Db_sanitize=address,undefined -Db_lundef=false \
 		-Dc_args=-fsanitize=fuzzer-no-link
@@ -26,10 +26,14 @@ esac
 
 for tool in meson ninja "${CC:-cc}"; do
 	command -v "$tool" >/dev/null || {
-		echo "build: $tool is not installed: make deps (as root or with sudo)" >&2
+		echo "build: $tool is not installed: make deps, or make deps-system for Clang (as root or with sudo)" >&2
 		exit 69
 	}
 done
+# Meson finds ccache by itself only when CC is not set.
+if [ "${CC:-}" = clang ] && command -v ccache >/dev/null; then
+	CC='ccache clang'
+fi
 
 if [ ! -e "$dir/build.ninja" ]; then
 	mkdir -p "$dir"
@@ -39,7 +43,7 @@ if [ ! -e "$dir/build.ninja" ]; then
 	}
 fi
 case $kind in
-release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/wire test/lab/small_server sim/lin/lincheck sim/sim' ;;
+release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/wire test/lab/writer test/lab/small_server sim/lin/lincheck sim/sim' ;;
 tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/io/test_thread' ;;
 fuzz) targets=fuzzers ;;
 esac

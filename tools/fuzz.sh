@@ -2,12 +2,13 @@
 # Runs each fuzz target for some seconds on top of its corpus: tools/fuzz.sh SECONDS [NAME...]
 #
 # New inputs stay in the build directory; one that crashes is kept there too, and named.
+# FUZZ_BUILD names a build directory that is already up to date.
 set -eu
 cd "$(dirname "$0")/.."
 seconds=${1:-30}
 [ $# -gt 0 ] && shift
-dir=${BUILD:-build}/fuzz
-tools/build.sh fuzz
+dir=${FUZZ_BUILD:-${BUILD:-build}/fuzz}
+[ -n "${FUZZ_BUILD:-}" ] || tools/build.sh fuzz
 
 bad=0
 found=0
@@ -33,5 +34,8 @@ for program in "$dir"/test/fuzz/fuzz_*; do
 		bad=1
 	fi
 done
-[ "$found" = 1 ] || echo "fuzz: no target"
+[ "$found" = 1 ] || {
+	echo "fuzz: no target"
+	bad=1
+}
 exit "$bad"

@@ -6,7 +6,9 @@ test('pages', find_program('python3'), args: files('pages.py'), suite: 'structur
 test('safety', find_program('python3'), args: [files('safety.py'), '--check'], suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
 test('planted bugs apply', find_program('python3'), args: [files('mutants.py'), 'check'], suite: 'structure')
+test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
+  suite: 'area-analysis', timeout: 600)
 if cc.get_id() == 'clang'
-  test('tidy', find_program('tidy.sh'), args: meson.project_build_root(), suite: 'slow',
+  test('tidy', find_program('tidy.sh'), args: meson.project_build_root(), suite: 'area-analysis',
     timeout: 1500)
 endif

@@ -11,7 +11,7 @@ seconds_max=600
 bad=0
 
 command -v spin >/dev/null || {
-	echo "spin is missing: make deps installs it" >&2
+	echo "spin is missing: make deps-system installs it" >&2
 	exit 1
 }
 

@@ -274,6 +274,8 @@ def main():
     mutants = [Mutant(path) for path in sorted(PATCHES.glob("*.patch"))]
     if options.names:
         mutants = [m for m in mutants if any(m.name.startswith(n) for n in options.names)]
+        if not mutants:
+            parser.error(f"no mutant matches {' '.join(options.names)}")
     return check(mutants) if options.what == "check" else run(options, mutants)
 
 

@@ -1,10 +1,11 @@
-"""Counts what the parts of a test run left in a directory: `N passed, N failed`.
+"""Summarize test results: tally.py DIRECTORY...
 
-A test program that speaks TAP counts with each of its cases, any other as one. A program that
-died, timed out or was cut short without a failed case of its own counts as one failure, and so
-does a part that could not be built (NAME.broken). What was skipped is listed before, with its
-reason, and so is each failure: whoever sees only the last lines of a run knows what to look at. Above
-the count stand the slowest programs: what to look at when a run takes too long.
+Lists the slowest programs and every retry, skip and failure. The last line is
+`N passed, N failed`, followed by `, N skipped` if anything was skipped.
+
+A program that prints TAP counts once per case, any other program once. A program that crashed or
+timed out without a failed case counts as one failure, as does a part that did not complete
+(NAME.broken) and a directory without results.
 """
 
 import json
@@ -12,7 +13,8 @@ import pathlib
 import re
 import sys
 
-SKIPPED = re.compile(r"^ok \d+ - (.*) # SKIP (.*)$", re.MULTILINE)
+SKIPPED = re.compile(r"^ok\b(?: \d+)?(?: -)? ?(.*?) ?# SKIP ?(.*)$", re.MULTILINE)
+RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
 LONGEST_REASON = 400
 SLOWEST = 10
@@ -44,37 +46,50 @@ def judge(test):
         else:
             passed += 1
         note, behind = "", bool(case[1])
-    if test["result"] in ("OK", "EXPECTEDFAIL"):
-        return passed if passed + len(failed) else 1, []
+    if test["result"] == "OK":
+        return passed if passed or failed or skips(test) else 1, failed
     return passed, failed or [["the program", last_words(test)]]
 
 
-def main(directory):
+def skips(test):
+    """The name and reason of each skipped case, or of the program if it was skipped as a whole."""
+    cases = SKIPPED.findall(test.get("stdout") or "")
+    return cases or ([("the program", last_words(test))] if test["result"] == "SKIP" else [])
+
+
+def read_log(path):
+    return [json.loads(line) for line in path.read_text().splitlines()]
+
+
+def report(directories, allow_skips=True):
+    """Print the summary and return the exit code."""
     passed = 0
-    skipped, failures, times = [], [], []
-    for log in sorted(pathlib.Path(directory).glob("testlog-*.json")):
-        part = log.stem.removeprefix("testlog-")
-        for line in log.read_text().splitlines():
-            test = json.loads(line)
+    retried, skipped, failures, times = [], [], [], []
+    for directory in map(pathlib.Path, directories):
+        tests = [(f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
+                 for log in sorted(directory.glob("testlog-*.json")) for test in read_log(log)]
+        for program, test in tests:
             good, bad = judge(test)
-            times.append((test["duration"], f"{part}, {test['name']}"))
-            skipped += SKIPPED.findall(test.get("stdout") or "")
             passed += good
-            failures += [f"{part}, {test['name']}: {name}: {reason or 'no reason given'}"
-                         for name, reason in bad]
-    failures += [f"{broken.stem}: could not be built or run, see its output above"
-                 for broken in sorted(pathlib.Path(directory).glob("*.broken"))]
-    if passed + len(failures) == 0:
-        failures = ["nothing was run"]
-    for name, why in skipped:
-        print(f"skipped: {name}: {why}")
-    for failure in failures:
-        print("failed: " + failure[:LONGEST_REASON])
+            times.append((test["duration"], program))
+            retried += [f"{program}: {text}" for text in RETRIED.findall(test.get("stdout") or "")]
+            skipped += [f"{program}: {name}: {reason}" for name, reason in skips(test)]
+            failures += [f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad]
+        broken = sorted(directory.glob("*.broken"))
+        failures += [f"{part.stem}: could not be built or run, see its output above" for part in broken]
+        if not tests and not broken:
+            failures.append(f"{directory.name}: nothing was run")
+    if not allow_skips:
+        failures += [f"skip not allowed: {skip}" for skip in skipped]
+        skipped = []
     for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
         print(f"slowest: {seconds:5.0f} s  {name}")
-    print(f"{passed} passed, {len(failures)} failed")
+    for label, lines in (("retried", retried), ("skipped", skipped), ("failed", failures)):
+        for line in lines:
+            print(f"{label}: {line[:LONGEST_REASON]}")
+    print(f"{passed} passed, {len(failures)} failed" + (f", {len(skipped)} skipped" if skipped else ""))
     return 1 if failures else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(report(sys.argv[1:]))

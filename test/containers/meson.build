@@ -2,6 +2,6 @@
 # Debian's own modules, which read manifests, need Debian's own Python.
 foreach name : ['rb008', 'rb010', 'mcp_servers', 'pods']
   test('containers ' + name.replace('_', ' '), name.startswith('rb') ? python : debian_python, args: files('test_' + name + '.py'),
-    suite: 'containers', protocol: 'tap', env: lab_env, depends: [erlmcp_exe, admin_exe, epmd_exe, erl_exe],
+    suite: 'area-containers', protocol: 'tap', env: lab_env, depends: [erlmcp_exe, admin_exe, epmd_exe, erl_exe],
     is_parallel: false, timeout: 400)
 endforeach

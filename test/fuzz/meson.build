@@ -33,6 +33,8 @@ foreach name, room : fuzz_names
   if get_option('fuzz')
     fuzzers += executable('fuzz_' + name, source, dependencies: [base_dep, room],
       include_directories: [src_inc, test_inc], c_args: '-fsanitize=fuzzer', link_args: '-fsanitize=fuzzer')
+    test('fuzz ' + name, find_program('../../tools/fuzz.sh'), args: ['2', name], suite: 'fuzz',
+      env: {'FUZZ_BUILD': meson.project_build_root()})
   else
     test('corpus of ' + name, executable('replay_' + name, source, 'replay.c',
       dependencies: [base_dep, room], include_directories: [src_inc, test_inc]),

@@ -40,7 +40,7 @@ def configure(lab, name, port):
 def balanced(lab, name="haproxy"):
     """The URL before the nodes."""
     if not shutil.which(name):
-        raise tap.Skip(f"{name} is not installed: make deps")
+        raise tap.Skip(f"{name} is not installed: make deps-system")
     port = 18080 + os.getpid() % 1000
     with subprocess.Popen(START[name](configure(lab, name, port)), stdin=subprocess.DEVNULL,
                           stderr=subprocess.DEVNULL) as process:

@@ -63,13 +63,15 @@ lab_tests = [
   ['upgrade', 'operations', parallel],
 ]
 foreach entry : lab_tests
-  test('lab ' + entry[0], python, args: files('test_' + entry[0] + '.py'), suite: ['lab', 'area-' + entry[1]],
+  test('lab ' + entry[0], python, args: files('test_' + entry[0] + '.py'), suite: 'area-' + entry[1],
     protocol: 'tap', env: lab_env, depends: [wire_exe, writer_exe, next_exe, events_exe, freeze_exe, shift_lib],
     timeout: 400, is_parallel: entry[2], priority: entry[2] ? 1 : 0)
 endforeach
-test('short drill', python, args: [files('drill.py'), '--cuts', '4',
-  '--history', meson.current_build_dir() / 'history.jsonl'], suite: 'lab',
+test('short drill', python, args: [files('drill.py'), '--cuts', '4', '--kills', '1',
+  '--history', meson.current_build_dir() / 'history.jsonl'], suite: 'area-cluster',
   env: lab_env, depends: [wire_exe, lincheck_exe], is_parallel: false, timeout: 300)
+test('one kill with upstream servers', python, args: [files('kills.py'), '--servers', '--kills', '1', '--clients', '4'],
+  suite: 'area-load', env: lab_env, is_parallel: false, timeout: 100)
 
 # The drill's own checker needs nothing.
 test('drill checker', python, args: files('test_load.py'), suite: ['unit', 'lab-unit'],

@@ -4,7 +4,7 @@ test('scripts of the runbooks', find_program('python3'), args: files('test_scrip
   env: {'PYTHONPATH': meson.project_source_root() / 'test' / 'lab', 'PYTHONDONTWRITEBYTECODE': '1'})
 
 # Every command of the runbooks, in containers.
-test('runbooks', find_program('python3'), args: files('test_executable.py'), suite: 'lab', protocol: 'tap',
+test('runbooks', find_program('python3'), args: files('test_executable.py'), suite: 'area-operations', protocol: 'tap',
   env: {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1',
     'RUNBOOK_RESULTS': meson.project_build_root() / 'runbooks.json'},
   depends: [erlmcp_exe, admin_exe, erl_exe, epmd_exe], timeout: 400,

@@ -1,0 +1,18 @@
+# Long runs for `make test-release`. doc/testing.md names the short instance of each that CI runs.
+kills = files('../lab/kills.py')
+long_runs = {
+  'soak on a lossy network': [files('../lab/soak.py'), '--minutes', '10'],
+  'drill with 100 partitions and 100 kills': [files('../lab/drill.py'), '--cuts', '100', '--kills', '100',
+    '--history', meson.current_build_dir() / 'history.jsonl'],
+  '100 kills behind HAProxy': [kills, '--kills', '100', '--balancer', 'haproxy'],
+  '100 kills behind nginx': [kills, '--kills', '100', '--balancer', 'nginx'],
+  '100 kills with upstream servers': [kills, '--kills', '100', '--servers'],
+  'kills at system calls': [files('../lab/test_files.py'), '--thorough'],
+  'all mutants': [files('../../tools/mutants.py'), 'run', '--jobs', '2',
+    '--build', meson.current_build_dir() / 'mutants'],
+}
+foreach name, args : long_runs
+  test(name, python, args: args, suite: 'release', env: lab_env, is_parallel: false, timeout: 1800)
+endforeach
+test('5000 seeds', sim_exe, args: ['--seeds', '5000', '--jobs', '2'], suite: 'release',
+  is_parallel: false, timeout: 1800)
