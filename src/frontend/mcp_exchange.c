@@ -316,7 +316,8 @@ static void on_changed(struct call *c, const char *what, const char *uri)
 
 static void finish(struct exchange *x)
 {
-	x->working = false;
+	/* A provider that did not end the call itself still points to it. */
+	exchange_stop_work(x);
 	x->ended = true;
 	forget_questions(x);
 	if (x->state == EXCHANGE_RECORDED)
@@ -330,6 +331,7 @@ static void on_end(struct call *c, struct bytes_view result)
 	struct exchange *x = exchange_of(c);
 
 	exchange_enter(x);
+	x->working = false;
 	rpc_put_result(&x->response, x->id, result);
 	finish(x);
 	exchange_exit(x);
@@ -362,6 +364,7 @@ static void on_fail(struct call *c, int code, const char *message)
 	struct exchange *x = exchange_of(c);
 
 	exchange_enter(x);
+	x->working = false;
 	exchange_fail(x, code, message);
 	exchange_exit(x);
 }

@@ -97,7 +97,7 @@ void exchange_keep_offer(struct exchange *x, const struct offer *offer);
 /* Give it to its provider at this node. */
 void exchange_work(struct exchange *x, const struct offer *offer);
 void exchange_stop_work(struct exchange *x);
-/* Its response, by other ways than the provider's. */
+/* End the call with a JSON-RPC error. A provider that is still running it is canceled. */
 void exchange_fail(struct exchange *x, int code, const char *message);
 /* A tool's result that says this instead: behind an error clients would go on asking for more. */
 void exchange_excuse(struct exchange *x, const char *text);

@@ -60,6 +60,27 @@ static json_t *find_answer(const struct exchange *x, uint32_t number, const char
 	return NULL;
 }
 
+static bool matches_recorded_question(const struct exchange *x, uint32_t number, json_t *question)
+{
+	const struct told *recorded = exchange_told(x, RECORD_QUESTION, number);
+	struct buf text;
+	bool same;
+
+	buf_init(&text, SIZE_MAX);
+	put_question(&text, x, number, question);
+	same = recorded != NULL && recorded->len == text.len &&
+	       memcmp(recorded->text, text.base, text.len) == 0;
+	buf_close(&text);
+	return same;
+}
+
+static void fail_changed_question(struct exchange *x)
+{
+	exchange_fail(x, RPC_INTERNAL_ERROR,
+	              "Call failed after failover: the restarted call requested different input "
+	              "than the first attempt. Send the request again.");
+}
+
 /* When all answers are there the provider goes on. */
 void exchange_take_answers(struct exchange *x)
 {
@@ -79,6 +100,11 @@ void exchange_take_answers(struct exchange *x)
 			return;
 		if (answer != NULL)
 			(void)json_object_set_new(x->answers, name, answer);
+		/* A delayed write of the previous owner may have taken this question's number. */
+		if (!matches_recorded_question(x, number, at_once ? x->asking : question)) {
+			fail_changed_question(x);
+			return;
+		}
 	}
 	x->asked = number;
 	exchange_answer(x);
@@ -91,17 +117,15 @@ static bool record_question(struct exchange *x, uint32_t number, json_t *questio
 	const struct told *before = exchange_told(x, RECORD_QUESTION, number);
 	struct record_event e = {.type = RECORD_QUESTION};
 	struct buf text;
-	bool same = true;
 
+	if (before != NULL)
+		return matches_recorded_question(x, number, question);
 	buf_init(&text, SIZE_MAX);
 	put_question(&text, x, number, question);
 	e.text = buf_view(&text);
-	if (before == NULL)
-		exchange_append(x, &e);
-	else
-		same = before->len == text.len && memcmp(before->text, text.base, text.len) == 0;
+	exchange_append(x, &e);
 	buf_close(&text);
-	return same;
+	return true;
 }
 
 void exchange_record_questions(struct exchange *x)
@@ -116,13 +140,12 @@ void exchange_record_questions(struct exchange *x)
 		same = record_question(x, number + 1, x->asking);
 	} else {
 		json_object_foreach (x->asking, name, question)
-			same = record_question(x, ++number, question) && same;
+			same = same && record_question(x, ++number, question);
 	}
 	if (same)
 		exchange_take_answers(x);
 	else
-		exchange_fail(x, RPC_INTERNAL_ERROR,
-		              "its node was lost, and in the second run it asks something else");
+		fail_changed_question(x);
 }
 
 /* --- For who asks after it -------------------------------------------------------------------- */

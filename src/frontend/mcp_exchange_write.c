@@ -180,7 +180,6 @@ static void on_not_begun(struct exchange *x, const char *why)
 	} else if (x->ended) {
 		exchange_tell_end(x, 0, buf_view(&x->response));
 	} else if (!x->working) {
-		exchange_stay(x);
 		exchange_fail(x, RPC_REFUSED, why);
 	}
 }

@@ -49,7 +49,8 @@ struct child_end {
 
 struct child_ops {
 	void *arg;
-	/* A line of its standard error, with a zero in place of its end. May be NULL. */
+	/* A line of its standard error, with a zero in place of its end. May be NULL. The callback
+	 * may call child_drop(). */
 	void (*line)(void *arg, const char *line, size_t len);
 	/* With `lines`: the same of its standard output. It may drop the child, or let it leave. */
 	void (*said)(void *arg, const char *line, size_t len);

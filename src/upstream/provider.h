@@ -95,7 +95,8 @@ static inline void call_log(struct call *c, const char *level, json_t *data)
 
 /* Questions to the client: {NAME: {"method": ..., "params": {...}}} with "elicitation/create",
  * "sampling/createMessage" or "roots/list". No others until they are answered. Takes them. The
- * answers may come hours later, from any node, or never. */
+ * answers may come hours later, from any node, or never. The provider's cancel function or
+ * `answered` may run before this returns. */
 static inline void call_ask(struct call *c, json_t *questions, call_answered_cb answered)
 {
 	c->ops->ask(c, questions, answered);
