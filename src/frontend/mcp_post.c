@@ -75,9 +75,16 @@ const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_
 	};
 	const char *method = json_string_value(json_object_get(root, "method"));
 	const json_t *params = json_object_get(root, "params");
+	const json_t *meta = json_object_get(params, "_meta");
 	const char *name;
 	size_t i = 0;
 
+	/* Some serializers write null for an absent field. */
+	if (meta != NULL && !json_is_object(meta) && !json_is_null(meta)) {
+		*ret_code = RPC_INVALID_PARAMS;
+		*ret_why = "Invalid params: _meta must be an object";
+		return NULL;
+	}
 	*ret_code = 0;
 	while (i < sizeof asked / sizeof asked[0] && strcmp(asked[i].method, method) != 0)
 		i++;

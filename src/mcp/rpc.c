@@ -197,7 +197,7 @@ void rpc_put_error(struct buf *b, const json_t *id, int code, const char *messag
 {
 	json_t *error = json_pack("{s:i, s:o}", "code", code, "message", json_text(message));
 
-	if (data != NULL && (error == NULL || json_object_set_new(error, "data", data) != 0))
+	if (data != NULL && json_object_set_new(error, "data", data) != 0)
 		b->st = ST_NOMEM;
 	put_id(b, id);
 	buf_printf(b, ",\"error\":");

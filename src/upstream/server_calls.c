@@ -143,7 +143,8 @@ void work_refuse(struct work *w, const json_t *error)
 static json_t *meta_of(const struct call *c)
 {
 	static const char ours[] = MCP_META("");
-	json_t *meta = json_copy(json_object_get(c->params, "_meta"));
+	json_t *original = json_object_get(c->params, "_meta");
+	json_t *meta = json_is_object(original) ? json_copy(original) : json_object();
 	const char *key;
 	json_t *value;
 	void *next;
@@ -153,7 +154,7 @@ static json_t *meta_of(const struct call *c)
 		if (strncmp(key, ours, sizeof ours - 1) == 0)
 			(void)json_object_del(meta, key);
 	}
-	return json_is_object(meta) ? meta : json_object();
+	return meta;
 }
 
 /* Its parameters as the server knows them: its own names, and nothing of how clients speak here. */
