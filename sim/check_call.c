@@ -69,6 +69,15 @@ static void check_unknown(const struct tool_call *t)
 		           t->number);
 }
 
+static void check_attempts_exhausted(const struct tool_call *t)
+{
+	if (!tool_of(t)->read_only || was_calm(t))
+		world_fail(t->caller->world, CHECK_CALL_ANSWERED,
+		           "call %" PRIu64
+		           " reached the failover limit, but cannot have been restarted",
+		           t->number);
+}
+
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error)
 {
 	struct sim_stats *stats = &t->caller->world->stats;
@@ -76,6 +85,9 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 	if (strncmp(text, "Outcome unknown", 15) == 0) {
 		stats->calls[SIM_CALL_UNKNOWN]++;
 		check_unknown(t);
+	} else if (strstr(text, "failed after 3 attempts") != NULL) {
+		stats->calls[SIM_CALL_EXHAUSTED]++;
+		check_attempts_exhausted(t);
 	} else if (!is_error) {
 		stats->calls[SIM_CALL_ANSWERED]++;
 		check_done(t, text);

@@ -1,5 +1,6 @@
 /* The record of a request, as each node reads it that has its client, or works on it. */
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -85,6 +86,17 @@ static void say_unknown(struct exchange *x)
 	                   "happened, or still happen. Look before you do it again.");
 }
 
+static void fail_attempts_exhausted(struct exchange *x)
+{
+	char message[192];
+
+	(void)snprintf(message, sizeof message,
+	               "Call failed after %d attempts: each node that ran it stopped or became "
+	               "unreachable. It will not be retried, because it may be the cause.",
+	               RECORD_ATTEMPTS_MAX);
+	exchange_fail(x, RPC_INTERNAL_ERROR, message);
+}
+
 /* This process has it now, and does not work on it. */
 static void take_over(struct exchange *x)
 {
@@ -94,6 +106,11 @@ static void take_over(struct exchange *x)
 
 	if (!x->record.again && !x->fresh) {
 		say_unknown(x);
+		return;
+	}
+	/* Checked before the request is resolved, which may be what stopped the other nodes. */
+	if (x->record.failovers >= RECORD_ATTEMPTS_MAX) {
+		fail_attempts_exhausted(x);
 		return;
 	}
 	offer = mcp_offer(x->mcp, x->request, &code, &why);
@@ -282,7 +299,9 @@ void exchange_look(struct response *r, const struct mcp_session *s, uint32_t str
 
 static void claim(struct exchange *x)
 {
+	/* Taking back a forwarded call that its target never claimed does not use an attempt. */
 	const struct record_event e = {.type = RECORD_CLAIM,
+	                               .failover = x->record.owner != x->mcp->process,
 	                               .owner = x->mcp->process,
 	                               .before = x->record.owner,
 	                               .number = x->record.claims};
@@ -383,6 +402,15 @@ static bool is_common(const struct exchange *x)
 	return offer != NULL && offer->provider->memory != NULL && offer->provider->memory->common;
 }
 
+/* The last attempt is not started while the client has yet to answer an elicitation. Otherwise a
+ * rolling restart could use up all attempts of a call that is only waiting for its user. */
+static bool defers_last_attempt(const struct exchange *x)
+{
+	return x->record.again && x->record.failovers == RECORD_ATTEMPTS_MAX - 2 &&
+	       x->record.questions > 0 &&
+	       exchange_told(x, RECORD_ANSWER, x->record.questions) == NULL;
+}
+
 void exchange_follow(struct exchange *x)
 {
 	const bool ours = !x->record.begun || x->record.owner == x->mcp->process || x->claiming;
@@ -392,6 +420,8 @@ void exchange_follow(struct exchange *x)
 	x->follow.told = on_followed;
 	x->place.owner = ours ? x->there : x->record.owner;
 	x->place.patient = !x->record.again || is_common(x);
+	if (!ours && defers_last_attempt(x))
+		x->place.owner = 0;
 	frontend_follow(x->mcp->frontend, &x->follow, &x->place);
 }
 

@@ -1,5 +1,7 @@
 #include "mcp/record.h"
 
+enum { CLAIM_FAILOVER = 1 }; /* optional last byte of a CLAIM */
+
 void record_put(struct buf *b, const struct record_event *e)
 {
 	buf_u8(b, (uint8_t)e->type);
@@ -17,6 +19,8 @@ void record_put(struct buf *b, const struct record_event *e)
 		buf_u64(b, e->before);
 		if (e->number != RECORD_ANY_CLAIM)
 			buf_u32(b, e->number);
+		if (e->failover)
+			buf_u8(b, CLAIM_FAILOVER);
 		break;
 	case RECORD_ANSWER:
 		buf_u32(b, e->number);
@@ -50,6 +54,8 @@ static enum status read_begin(struct cursor *c, struct record_event *e)
 
 static enum status read_claim(struct cursor *c, struct record_event *e)
 {
+	uint8_t reason;
+
 	if (cursor_u64(c, &e->owner) != ST_OK || cursor_u64(c, &e->before) != ST_OK)
 		return ST_MALFORMED;
 	e->number = RECORD_ANY_CLAIM;
@@ -57,7 +63,10 @@ static enum status read_claim(struct cursor *c, struct record_event *e)
 		return ST_OK;
 	if (cursor_u32(c, &e->number) != ST_OK || e->number == RECORD_ANY_CLAIM)
 		return ST_MALFORMED;
-	return ST_OK;
+	if (cursor_u8(c, &reason) != ST_OK)
+		return ST_OK;
+	e->failover = true;
+	return reason == CLAIM_FAILOVER ? ST_OK : ST_MALFORMED;
 }
 
 enum status record_read(struct bytes_view bytes, struct record_event *ret)
@@ -117,6 +126,7 @@ bool record_take(struct record *r, const struct record_event *e)
 			return false;
 		r->owner = e->owner;
 		r->claims++;
+		r->failovers += e->failover;
 		break;
 	case RECORD_SAID:
 		break;

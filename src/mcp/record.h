@@ -35,11 +35,16 @@ enum record_type {
 /* So many bytes of a BEGIN say which request it is: an id of RPC_ID_MAX bytes, each as \\u00XX. */
 enum { RECORD_HEAD_BYTES = 1 + 8 + 1 + 8 + 8 + 2 + 6 * 256 + 2 };
 
+/* A call is started at most this many times, so that one that crashes or hangs its node cannot do
+ * so without end. */
+enum { RECORD_ATTEMPTS_MAX = 3 };
+
 struct record_event {
 	enum record_type type;
 	int64_t wall_ms;      /* when it was written, since the epoch: for people */
 	bool task;            /* BEGIN: its client does not wait for it, but asks after it */
 	bool again;           /* BEGIN: it may be done twice: text is the request */
+	bool failover;        /* CLAIM: the previous owner was lost; false for a forwarded call */
 	uint64_t owner;       /* BEGIN, CLAIM: the process that works on it now */
 	uint64_t before;      /* CLAIM: the one that did */
 	uint64_t digest;      /* BEGIN: of id and parameters, to know a repeated request by */
@@ -65,6 +70,7 @@ struct record {
 	int64_t changed_ms; /* its last event */
 	uint64_t owner;     /* who works on it */
 	uint32_t claims;    /* that counted */
+	uint32_t failovers; /* claims that replaced a lost owner: the failed attempts */
 	uint32_t questions; /* asked so far */
 	bool ended;         /* by END or CANCEL */
 };

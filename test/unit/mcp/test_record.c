@@ -30,6 +30,7 @@ TEST(an_event_is_read_as_it_was_written)
 	     .id = text("\"a\""),
 	     .text = text("{}")},
 	    {.type = RECORD_CLAIM, .owner = 8, .before = 7, .number = 3},
+	    {.type = RECORD_CLAIM, .owner = 9, .before = 8, .number = 4, .failover = true},
 	    {.type = RECORD_SAID, .text = text("half")},
 	    {.type = RECORD_QUESTION, .text = text("{\"q\":1}")},
 	    {.type = RECORD_ANSWER, .number = 1, .text = text("{\"a\":1}")},
@@ -47,6 +48,7 @@ TEST(an_event_is_read_as_it_was_written)
 		assert_int_equal(record_read(buf_view(&b), &e), ST_OK);
 		assert_int_equal(e.type, events[i].type);
 		assert_true(e.wall_ms == events[i].wall_ms);
+		assert_int_equal(e.failover, events[i].failover);
 		assert_int_equal(e.task, events[i].task);
 		assert_int_equal(e.again, events[i].again);
 		assert_true(e.owner == events[i].owner && e.before == events[i].before);
@@ -90,6 +92,19 @@ TEST(who_takes_it_back_excludes_who_is_late)
 	assert_true(take(&r, (struct record_event){.type = RECORD_CLAIM, .owner = 1, .before = 1}));
 	assert_false(take(&r, late));
 	assert_true(r.owner == 1);
+}
+
+TEST(only_winning_failover_claims_count_as_attempts)
+{
+	const struct record_event failover = {
+	    .type = RECORD_CLAIM, .owner = 3, .before = 2, .number = 1, .failover = true};
+	struct record r = {.begun = true, .owner = 1};
+
+	assert_true(take(&r, (struct record_event){.type = RECORD_CLAIM, .owner = 2, .before = 1}));
+	assert_int_equal(r.failovers, 0);
+	assert_true(take(&r, failover));
+	assert_false(take(&r, failover));
+	assert_int_equal(r.failovers, 1);
 }
 
 TEST(a_claim_of_an_older_release_has_no_number)
@@ -163,6 +178,7 @@ int main(void)
 	    cmocka_unit_test(an_event_is_read_as_it_was_written),
 	    cmocka_unit_test(the_first_claim_after_an_owner_wins),
 	    cmocka_unit_test(who_takes_it_back_excludes_who_is_late),
+	    cmocka_unit_test(only_winning_failover_claims_count_as_attempts),
 	    cmocka_unit_test(a_claim_of_an_older_release_has_no_number),
 	    cmocka_unit_test(nothing_counts_behind_an_end),
 	    cmocka_unit_test(an_id_brings_its_place_back),
