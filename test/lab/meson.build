@@ -27,6 +27,7 @@ lab_tests = [
   ['mcp', 'core', serial],
   ['mcp_failures', 'core', serial],
 
+  ['calls', 'gateway', parallel],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],
   ['gateway_http', 'gateway', parallel],

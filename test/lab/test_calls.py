@@ -1,0 +1,185 @@
+"""The lifetime of a call: cancellation of its provider, its memory, and the failover limit."""
+
+import http.client
+import json
+import os
+import time
+
+from lab import Log, wait_until
+from mcp import HERE, PORT
+from test_gateway import Gateway, processes
+from test_gateway_nodes import HEADERS, Wanderer
+
+import tap
+
+SERVER = os.path.join(HERE, "failover_server.py")
+META = "io.modelcontextprotocol/"
+
+
+class Cluster(Gateway):
+    """Offers the tools of failover_server.py as an upstream, and as programs named program_TOOL."""
+
+    def __init__(self, n_nodes=1):
+        super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": ""})
+        tools = {f"program_{name}": {"description": name, "inputSchema": {"type": "object"}, "asks": True,
+                                     "annotations": {"readOnlyHint": True}, "execution": {"taskSupport": "optional"},
+                                     "command": ["python3", SERVER, name], "env": {"LAB": self.directory}}
+                 for name in ("block", "ask_pid")}
+        self.settings["ERLMCP_MCP_FILE"] = os.path.join(self.directory, "programs.json")
+        with open(self.settings["ERLMCP_MCP_FILE"], "w", encoding="utf-8") as file:
+            json.dump({"tools": tools}, file)
+
+    def count(self, event):
+        return Log(os.path.join(self.directory, "events")).text().split().count(event)
+
+    def wait_count(self, event, count):
+        wait_until(lambda: self.count(event) == count, 30, f"{count} times {event}")
+
+    def send(self, node, verb, body, headers, path="/mcp"):
+        connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=30)
+        connection.request(verb, path, body, headers)
+        return connection.getresponse()
+
+    def wait_ready(self):
+        self.wait_all_see_all()
+        wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200
+                               for node in range(len(self.nodes))), 30, "all nodes are ready")
+
+    def crash(self, node=0):
+        self.nodes[node].restart()
+        self.wait_ready()
+
+
+class Call:
+    """A tool call whose event stream can be resumed at any node."""
+
+    def __init__(self, lab, client, tool, node=0):
+        self.lab, self.client = lab, client
+        self.stream = client.request(node, "tools/call", name=tool, arguments={})
+        self.last_event = None
+        self.next_data()
+
+    def next_data(self):
+        deadline = time.monotonic() + 30  # keep-alive comments defeat the socket timeout
+        for line in self.stream:
+            assert time.monotonic() < deadline, "no event arrived"
+            name, _, value = line.decode().partition(":")
+            if name == "id":
+                self.last_event = value.strip()
+            elif name == "data":
+                return value.strip()
+        raise AssertionError("the stream ended")
+
+    def next_message(self):
+        return json.loads(wait_until(self.next_data, 30, "a message arrives"))
+
+    def resume(self, node=0):
+        self.stream.close()
+        self.stream = self.lab.send(node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event})
+
+
+def assert_error(message, code, text):
+    assert message.get("error", {}).get("code") == code and text in message["error"]["message"], message
+
+
+def test_changed_elicitation_cancels_the_provider():
+    """a restarted call sends a different elicitation: it fails, its provider is canceled, and the node stays up"""
+    with Cluster().serve("upstream") as lab:
+        client = Wanderer(lab)
+        calls = [Call(lab, client, tool) for tool in ("ask_pid", "program_ask_pid")]
+        for call in calls:
+            assert call.next_message()["method"] == "elicitation/create"
+        lab.crash()
+        for call in calls:
+            call.resume()
+        responses = [call.next_message() for call in calls]
+        lab.wait_count("canceled", 1)
+        wait_until(lambda: not processes("ask_pid", lab), 30, "the program is stopped")
+        for response in responses:
+            assert_error(response, -32603, "requested different input")
+        assert client.texts(0, "echo")[0] == "done"
+        assert lab.nodes[0].stop() == 0
+
+
+def test_invalid_meta_is_rejected_and_not_leaked():
+    """a _meta that is not an object is rejected with -32602 before the tool runs, and memory does not grow"""
+    with Cluster() as lab:
+        # AddressSanitizer otherwise keeps freed memory resident.
+        node = lab.nodes[0]
+        node.settings["ASAN_OPTIONS"] = node.environment().get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
+        client = Wanderer(lab.serve("upstream"))
+
+        def call(meta):
+            return client.listen(0, client.request(0, "tools/call", name="echo", arguments={}, _meta=meta))
+        assert "result" in call({}) and "result" in call(None)
+        before = node.rss_kib()
+        responses = [call(meta) for meta in [7, True] + ["x" * 2**20, ["x" * 2**20]] * 24]
+        growth = node.rss_kib() - before
+        assert growth < 24 * 1024, f"48 MiB of requests grew the node by {growth} KiB"
+        for response in responses:
+            assert_error(response, -32602, "_meta")
+        assert lab.count("echo") == 2
+
+
+def test_forwarded_call_gets_three_attempts():
+    """a forwarded call loses three nodes in turn: it runs three times, then fails permanently at every node"""
+    with Cluster(3).serve("upstream") as lab:
+        lab.wait_ready()
+        client = Wanderer(lab)
+        assert client.texts(0, "echo") == ["done"]  # places the upstream on node 0
+        call = Call(lab, client, "block", node=1)
+        for owner in range(3):
+            lab.wait_count("block", owner + 1)
+            lab.crash(owner)
+            call.resume((owner + 1) % 3)
+        before_error = call.last_event
+        for node in range(3):
+            call.last_event = before_error
+            call.resume(node)
+            assert_error(call.next_message(), -32603, "after 3 attempts")
+        assert lab.count("block") == 3
+
+
+def test_task_gets_three_attempts():
+    """a task loses its node three times: it runs three times, then its status is failed"""
+    with Cluster() as lab:
+        del lab.settings["ERLMCP_MCP_CONFIG"]  # a per-session upstream would exclude sessionless clients
+        lab.serve().wait_ready()
+
+        def request(method, key, name):
+            meta = {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {"extensions": {META + "tasks": {}}}}
+            body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": {key: name, "_meta": meta}})
+            headers = {**HEADERS, "Mcp-Protocol-Version": "2026-07-28", "Mcp-Method": method, "Mcp-Name": name}
+            return json.load(lab.send(0, "POST", body, headers))["result"]
+        task = request("tools/call", "name", "program_block")["taskId"]
+
+        def poll():
+            return request("tasks/get", "taskId", task)
+        for attempt in (1, 2, 3):
+            wait_until(lambda n=attempt: poll()["status"] == "working" and lab.count("block") == n, 30, f"attempt {attempt}")
+            lab.crash()
+        wait_until(lambda: poll()["status"] == "failed" or lab.count("block") > 3, 30, "the task ends")
+        assert lab.count("block") == 3
+        assert_error(poll(), -32603, "after 3 attempts")
+
+
+def test_last_attempt_waits_for_the_user():
+    """three restarts end a running call, while a call that waits for its user keeps its last attempt and completes"""
+    with Cluster().serve("upstream") as lab:
+        client = Wanderer(lab)
+        waiting, running = Call(lab, client, "ask"), Call(lab, client, "program_block")
+        question = waiting.next_message()
+        for attempt in (1, 2, 3):
+            lab.wait_count("block", attempt)
+            lab.wait_count("ask", min(attempt, 2))
+            lab.crash()
+            waiting.resume()
+            running.resume()
+        assert_error(running.next_message(), -32603, "after 3 attempts")
+        client.send(0, {"id": question["id"], "result": {"action": "accept", "content": {}}}).read()
+        assert waiting.next_message()["result"]["content"][0]["text"] == "done"
+        assert (lab.count("ask"), lab.count("block")) == (3, 3)
+
+
+if __name__ == "__main__":
+    tap.main(globals())
