@@ -317,7 +317,8 @@ class Lab:
             node.signal(signal.SIGTERM)
         try:
             codes = {node: node.wait_exit() for node in nodes}
-            assert not any(codes.values()), f"exit codes after SIGTERM: {codes}"
+            # A node that was just started may not have installed its signal handler yet.
+            assert set(codes.values()) <= {0, -signal.SIGTERM}, f"exit codes after SIGTERM: {codes}"
         except AssertionError:
             self.show_logs()
             raise

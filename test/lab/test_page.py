@@ -79,6 +79,8 @@ def test_live():
 
         shown = []
         while not shown or (min(shown) > 1000 and len(shown) < TRIES):
+            if shown:
+                tap.retried("status page update", f"the partition was shown after {shown[-1]} ms")
             cut_and_heal(lab, node, browser)
             shown.append(shown_after_ms(browser))
             if len(shown) == 1:

@@ -83,6 +83,8 @@ def run_block(box, state, block):
     seen = []
 
     def right():
+        if seen and not block.within:
+            tap.retried(block.name, str(block.misfit(*seen)))
         if not seen or block.given != "as-left":
             reach(box, state, block)
         code, output = run_once(box, block)
