@@ -42,9 +42,6 @@ const char *config_getenv(const struct config_input *in, const char *name);
 /* Read a whole text file into b. ST_NOT_FOUND, ST_LIMIT, ST_NOMEM, or ST_IO with errno set. */
 CHECKED enum status config_read_file(const char *path, struct buf *b);
 
-/* Nearest of the candidates that get(i) gives, or NULL when none is near enough to be meant. */
-const char *config_nearest(const char *word, const char *(*get)(size_t i), size_t n);
-
 /* Nearest key name, environment variable, kernel parameter. */
 const char *config_nearest_key(const char *word);
 const char *config_nearest_env(const char *word);

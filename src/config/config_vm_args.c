@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/arena.h"
+#include "base/spelling.h"
 #include "config/config_internal.h"
 #include "config/vmargs.h"
 
@@ -333,7 +334,7 @@ static void take(struct reader *r, size_t at, size_t end)
 		ignore(r, at, end);
 		return;
 	}
-	near = config_nearest(name, flag_name, FLAGS + IGNORED);
+	near = spelling_nearest(name, flag_name, FLAGS + IGNORED);
 	say(r, DIAGNOSTIC_WARNING, at, "flag %.64s is not known%s%s%s", name,
 	    near == NULL ? " and not used" : "; was ", near == NULL ? "" : near,
 	    near == NULL ? "" : " meant?");

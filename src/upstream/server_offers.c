@@ -10,14 +10,14 @@ static json_t *offer_text(const struct server *s, enum offer_kind kind, json_t *
 	const char *name = json_string_value(json_object_get(entry, catalog_name_key(kind)));
 	json_t *text;
 
-	if (name == NULL || (kind == OFFER_TOOL && !server_fits(s->tools, name)))
+	if (name == NULL || (kind == OFFER_TOOL && !server_allows_tool(s, name)))
 		return NULL;
 	text = json_deep_copy(entry);
 	if (kind == OFFER_TOOL || kind == OFFER_PROMPT)
 		(void)json_object_set_new(text, "name", json_sprintf("%s%s", s->prefix, name));
 	/* Tasks of 2025-11-25 are an experiment that ended with it. */
 	(void)json_object_del(text, "execution");
-	if (kind == OFFER_TOOL && s->read_only != NULL && server_fits(s->read_only, name)) {
+	if (kind == OFFER_TOOL && server_fits(json_object_get(s->entry, "readOnly"), name)) {
 		if (!json_is_object(json_object_get(text, "annotations")))
 			(void)json_object_set_new(text, "annotations", json_object());
 		(void)json_object_set_new(json_object_get(text, "annotations"), "readOnlyHint",
@@ -88,8 +88,10 @@ static void fill(struct server *s, enum offer_kind kind, json_t *list)
 		    json_string_length(json_object_get(longest, "name")))
 			longest = entry;
 	}
-	if (kind == OFFER_TOOL)
+	if (kind == OFFER_TOOL) {
 		measure_name(s, longest);
+		server_warn_unmatched_filters(s, list);
+	}
 	json_array_foreach (kind == OFFER_RESOURCE ? s->hidden : NULL, i, entry)
 		(void)add_offer(s, kind, entry, true);
 }

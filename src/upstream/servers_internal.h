@@ -4,6 +4,7 @@
  *   servers_read_url.c  ... those with a URL
  *   servers_reload.c    ... and that it changed
  *   servers.c           what each offers, and who gets which process
+ *   servers_keys.c      key validation and tool filters
  *   servers_figures.c   what is measured
  *   server_instance.c   a process, or a session behind a URL
  *   transport.h         ... and the way to it
@@ -77,15 +78,13 @@ struct server {
 	char *url;                       /* owned; NULL: it is a program */
 	enum mcp_http_kind kind;         /* ... that it speaks */
 	struct credentials *credentials; /* ... that it wants to see; owned */
-	const json_t *tools;             /* patterns; NULL: all */
-	const json_t *read_only; /* the same, of those that change nothing; NULL: they say so */
-	int64_t time_ms;         /* that a call may take, and its start */
-	uint64_t memory_max;     /* bytes that each of its processes may have; 0: any */
-	bool shared;             /* one process for all clients, at each node, ... */
-	bool common;             /* ... or in the whole cluster: */
-	bool here;               /* at this node */
-	bool asked;              /* others know not more of it than this node */
-	bool own;                /* it told this node itself */
+	int64_t time_ms;                 /* that a call may take, and its start */
+	uint64_t memory_max;             /* bytes that each of its processes may have; 0: any */
+	bool shared;                     /* one process for all clients, at each node, ... */
+	bool common;                     /* ... or in the whole cluster: */
+	bool here;                       /* at this node */
+	bool asked;                      /* others know not more of it than this node */
+	bool own;                        /* it told this node itself */
 
 	json_t *told;              /* what it offers, as it tells it; owned; NULL: not known yet */
 	int64_t looked_ms;         /* when it was asked last */
@@ -167,8 +166,22 @@ char *servers_expand(const char *text, bool expands, char *why);
 /* Says what is wrong; ST_INVALID. */
 CHECKED enum status servers_wrong(char *why, const char *what, const char *which);
 void server_free(struct server *s);
-/* Does a name fit one of these? "!" before a pattern takes back what others allow. */
+
+/* servers_keys.c */
+
+/* Validate the keys of s->entry and log those that are ignored. Returns ST_INVALID, with the fix in
+ * why (SERVERS_WHY_MAX bytes), for a wrong type, a likely typo or an unsupported restriction. */
+CHECKED enum status server_check_keys(const struct server *s, char *why);
+/* Return the static name of a top-level key that holds a tool or server filter, or NULL. */
+const char *servers_find_global_filter(const json_t *file);
+/* Match name against an array of glob patterns. A pattern that starts with "!" excludes names, and
+ * an array of only such patterns matches all other names. An empty or NULL array matches nothing.
+ */
 bool server_fits(const json_t *patterns, const char *name);
+/* Return whether the tool with this unprefixed name passes every allow list and deny list of s. */
+bool server_allows_tool(const struct server *s, const char *name);
+/* Log a warning for each deny pattern that matches none of the upstream's tool definitions. */
+void server_warn_unmatched_filters(const struct server *s, const json_t *tools);
 
 /* servers_read_url.c */
 

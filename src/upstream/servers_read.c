@@ -1,7 +1,6 @@
 /* The file that names MCP servers, as desktop clients have it; keys of ours beside theirs. */
 #include <ctype.h>
 #include <errno.h>
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -169,27 +168,9 @@ static enum status read_env(struct server *s, json_t *env, bool expands, char *w
 	return ST_OK;
 }
 
-static enum status read_patterns(const json_t *entry, const char *key, const json_t **ret,
-                                 char *why)
-{
-	const json_t *patterns = json_object_get(entry, key);
-	const json_t *one;
-	size_t i;
-
-	if (patterns != NULL && !json_is_array(patterns))
-		return servers_wrong(why,
-		                     "it must be an array of patterns such as \"read_*\": ", key);
-	json_array_foreach (patterns, i, one) {
-		if (!json_is_string(one))
-			return servers_wrong(why, "these patterns must be texts: ", key);
-	}
-	*ret = patterns;
-	return ST_OK;
-}
-
 /* Some clients have it in milliseconds: nobody waits for three hours, nor for less than ten
  * seconds. */
-static void read_time(struct server *s, const json_t *entry)
+static enum status read_time(struct server *s, const json_t *entry, char *why)
 {
 	const json_t *timeout = json_object_get(entry, "timeout");
 	const double seconds = json_number_value(timeout);
@@ -200,9 +181,11 @@ static void read_time(struct server *s, const json_t *entry)
 	else if (seconds >= MS_MIN && seconds <= TIME_MAX_S * 1000.0)
 		s->time_ms = (int64_t)seconds;
 	else if (timeout != NULL)
-		server_log(s, SERVERS_WARNING,
-		           "timeout is passed over: it must be a number of seconds up to %d",
-		           TIME_MAX_S);
+		return servers_wrong(why,
+		                     "\"timeout\" must be a positive number without quotes or a "
+		                     "unit: seconds, or milliseconds from 10000 up to 86400000",
+		                     "");
+	return ST_OK;
 }
 
 static enum status read_memory(struct server *s, const json_t *entry, char *why)
@@ -211,7 +194,8 @@ static enum status read_memory(struct server *s, const json_t *entry, char *why)
 
 	if (memory == NULL)
 		return ST_OK;
-	if (!json_is_integer(memory) || json_integer_value(memory) < 1)
+	if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
+	    json_integer_value(memory) > INT32_MAX)
 		return servers_wrong(why, "memory must be a number of MiB", "");
 	s->memory_max = (uint64_t)json_integer_value(memory) << 20;
 	return ST_OK;
@@ -247,26 +231,6 @@ static enum status read_state(struct server *s, const json_t *entry, char *why)
 	return servers_wrong(why, "state must be \"session\", \"shared\" or \"cluster\"", "");
 }
 
-static void name_strangers(const struct server *s, json_t *entry)
-{
-	static const char *const known[] = {
-	    "command", "args",    "env",       "cwd",      "disabled", "type", "prefix",
-	    "tools",   "timeout", "state",     "readOnly", "expand",   "url",  "serverUrl",
-	    "httpUrl", "headers", "tokenFile", "oauth",    "memory"};
-	const char *key;
-	json_t *value;
-
-	json_object_foreach (entry, key, value) {
-		size_t i = 0;
-
-		while (i < sizeof known / sizeof known[0] && strcmp(known[i], key) != 0)
-			i++;
-		if (i == sizeof known / sizeof known[0])
-			server_log(s, SERVERS_NOTICE, "\"%.64s\" is not known here: passed over",
-			           key);
-	}
-}
-
 static enum status read_program(struct server *s, const json_t *entry, bool expands, char *why)
 {
 	const char *dir = json_string_value(json_object_get(entry, "cwd"));
@@ -294,34 +258,8 @@ static enum status read_server(struct server *s, json_t *entry, char *why)
 	if (st == ST_OK)
 		st = read_memory(s, entry, why);
 	if (st == ST_OK)
-		st = read_patterns(entry, "tools", &s->tools, why);
-	if (st == ST_OK)
-		st = read_patterns(entry, "readOnly", &s->read_only, why);
-	if (st != ST_OK)
-		return st;
-	read_time(s, entry);
-	name_strangers(s, entry);
-	return ST_OK;
-}
-
-bool server_fits(const json_t *patterns, const char *name)
-{
-	const json_t *one;
-	bool fits = true; /* with nothing but exceptions all others do */
-	bool named = false;
-	size_t i;
-
-	json_array_foreach (patterns, i, one) {
-		const char *pattern = json_string_value(one);
-
-		if (pattern[0] == '!' && fnmatch(pattern + 1, name, 0) == 0)
-			return false;
-		if (pattern[0] == '!')
-			continue;
-		fits = (named && fits) || fnmatch(pattern, name, 0) == 0;
-		named = true;
-	}
-	return fits;
+		st = read_time(s, entry, why);
+	return st;
 }
 
 /* --- The file ------------------------------------------------------------------------------ */
@@ -345,11 +283,14 @@ static enum status add(struct servers *all, const char *name, json_t *entry, cha
 		return servers_wrong(why, "it must be an object", "");
 	if (strlen(name) > SERVER_NAME_MAX)
 		return servers_wrong(why, "its name may have 128 bytes", "");
-	if (json_is_true(json_object_get(entry, "disabled"))) {
+	if (json_is_true(json_object_get(entry, "disabled")) ||
+	    json_is_false(json_object_get(entry, "enabled"))) {
 		server_free(s);
 		return ST_OK;
 	}
-	st = read_server(s, entry, why);
+	st = server_check_keys(s, why);
+	if (st == ST_OK)
+		st = read_server(s, entry, why);
 	/* Editors have variables of their own: the other servers do without. */
 	if (st != ST_INVALID || (strncmp(why, not_set, sizeof not_set - 1) != 0 &&
 	                         strncmp(why, not_known, sizeof not_known - 1) != 0))
@@ -373,6 +314,7 @@ enum status servers_read(struct servers *s, char why[SERVERS_WHY_MAX])
 {
 	const char *root = json_object_get(s->file, "servers") != NULL ? "servers" : "mcpServers";
 	json_t *entries = json_object_get(s->file, root);
+	const char *filter = servers_find_global_filter(s->file);
 	char reason[SERVERS_WHY_MAX] = "";
 	const char *name;
 	json_t *entry;
@@ -381,6 +323,14 @@ enum status servers_read(struct servers *s, char why[SERVERS_WHY_MAX])
 		(void)snprintf(why, SERVERS_WHY_MAX,
 		               "%s: it must have an object \"mcpServers\", or \"servers\"",
 		               s->path);
+		return ST_INVALID;
+	}
+	if (filter != NULL) {
+		(void)snprintf(
+		    why, SERVERS_WHY_MAX,
+		    "%s: the filter in top-level key \"%s\" would not be enforced; remove it, and "
+		    "set \"tools\", \"disabledTools\" or \"disabled\" in each server's entry",
+		    s->path, filter);
 		return ST_INVALID;
 	}
 	json_object_foreach (entries, name, entry) {

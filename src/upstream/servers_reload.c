@@ -28,8 +28,6 @@ static void swap_entries(struct server *a, struct server *b)
 	SWAP(a->url, b->url);
 	SWAP(a->kind, b->kind);
 	SWAP(a->credentials, b->credentials);
-	SWAP(a->tools, b->tools);
-	SWAP(a->read_only, b->read_only);
 	SWAP(a->time_ms, b->time_ms);
 	SWAP(a->memory_max, b->memory_max);
 }

@@ -90,7 +90,7 @@ TEST(a_file_of_desktop_clients_is_taken_as_it_is)
 	assert_ptr_equal(web->link.next, &r.servers->servers);
 	assert_string_equal(
 	    r.log,
-	    "1 my files: \"autoApprove\" is not known here: passed over\n"
+	    "1 my files: ignoring unknown key \"autoApprove\"\n"
 	    "2 web: oauth is passed over: nobody can log in here, and for a token of its own it "
 	    "needs tokenUrl, clientId and clientSecret\n");
 	servers_free(r.servers);
@@ -119,14 +119,14 @@ TEST(who_needs_a_variable_that_nobody_has_is_left_out)
 
 	assert_int_equal(read_text(&r, "{\"mcpServers\": {\"a\": {\"command\": \"${NOT_SET}\"},"
 	                               "\"b\": {\"command\": \"x\", \"args\": [\"${input:key}\"]},"
-	                               "\"c\": {\"command\": \"x\", \"timeout\": -1}}}"),
+	                               "\"c\": {\"command\": \"x\"}}}"),
 	                 ST_OK);
 	assert_string_equal(first(&r)->name, "c");
 	assert_ptr_equal(first(&r)->link.next, &r.servers->servers);
 	assert_string_equal(
-	    r.log, "2 a: left out: this variable is not set where the node runs: NOT_SET\n"
-	           "2 b: left out: only ${NAME} and ${NAME:-instead} are known, not ${input:key}\n"
-	           "2 c: timeout is passed over: it must be a number of seconds up to 86400\n");
+	    r.log,
+	    "2 a: left out: this variable is not set where the node runs: NOT_SET\n"
+	    "2 b: left out: only ${NAME} and ${NAME:-instead} are known, not ${input:key}\n");
 	servers_free(r.servers);
 }
 
@@ -156,7 +156,7 @@ TEST(mistakes_are_named)
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"state\": \"always\"}}}",
 	     ": a: state must be \"session\", \"shared\" or \"cluster\""},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"tools\": \"read_*\"}}}",
-	     ": a: it must be an array of patterns such as \"read_*\": tools"},
+	     ": a: \"tools\" must be an array of tool name patterns, such as [\"read_*\"]"},
 	};
 	struct reading r;
 
@@ -370,7 +370,7 @@ TEST(there_are_not_more_processes_than_may_be)
 
 TEST(patterns_allow_and_take_back)
 {
-	assert_true(fits("[]", "any"));
+	assert_false(fits("[]", "any"));
 	assert_true(fits("[\"read_*\", \"list\"]", "list"));
 	assert_true(fits("[\"read_*\", \"list\"]", "read_file"));
 	assert_false(fits("[\"read_*\", \"list\"]", "write_file"));
