@@ -47,4 +47,8 @@ const char *config_nearest_key(const char *word);
 const char *config_nearest_env(const char *word);
 const char *config_nearest_kernel(const char *word);
 
+/* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it
+ * resembles a setting that restricts access, because ignoring it would leave the node open. */
+enum config_severity config_unknown_severity(const char *word);
+
 #endif

@@ -1,6 +1,7 @@
 /* The known word that a misspelt one was probably meant to be. */
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/spelling.h"
 #include "config/config_internal.h"
@@ -46,4 +47,18 @@ const char *config_nearest_env(const char *word)
 const char *config_nearest_kernel(const char *word)
 {
 	return spelling_nearest(word, key_kernel, config_n_keys);
+}
+
+enum config_severity config_unknown_severity(const char *word)
+{
+	static const char *const access_keys[] = {"mcp_token", "mcp_hosts", "http_interface",
+	                                          "dist_interface", "client_interface"};
+
+	for (size_t i = 0; i < sizeof access_keys / sizeof access_keys[0]; i++) {
+		/* The prefix test catches variants such as mcp_token_file. */
+		if (spelling_distance(word, access_keys[i]) <= 2 ||
+		    strncasecmp(word, access_keys[i], strlen(access_keys[i])) == 0)
+			return DIAGNOSTIC_ERROR;
+	}
+	return DIAGNOSTIC_WARNING;
 }

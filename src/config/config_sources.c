@@ -104,7 +104,8 @@ static void sys_config_pair(struct sys_config *s, const char *app, const struct 
 	k = kernel ? kernel_key(name) : config_find(name, strlen(name));
 	if (k < 0) {
 		near = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
-		config_say(s->c, kernel && near == NULL ? DIAGNOSTIC_NOTE : DIAGNOSTIC_WARNING,
+		config_say(s->c,
+		           kernel && near == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
 		           "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
 		           near == NULL ? "" : "; was ", near == NULL ? "" : near,
 		           near == NULL ? "" : " meant?");
@@ -247,7 +248,8 @@ static void check_variable(struct config *c, const char *entry)
 	if (is_other_variable(name))
 		return;
 	near = config_nearest_env(name);
-	config_say(c, DIAGNOSTIC_WARNING, "environment variable %s is not known%s%s%s", name,
+	config_say(c, config_unknown_severity(name + strlen("ERLMCP_")),
+	           "environment variable %s is not known%s%s%s", name,
 	           near == NULL ? "; `erlmcp config --help` lists all" : "; was ",
 	           near == NULL ? "" : near, near == NULL ? "" : " meant?");
 }

@@ -244,7 +244,7 @@ static void erlmcp_pair(struct reader *r, size_t at)
 		return;
 	}
 	near = config_nearest_key(name);
-	say(r, DIAGNOSTIC_WARNING, at, "-erlmcp %s is not known%s%s%s", name,
+	say(r, config_unknown_severity(name), at, "-erlmcp %s is not known%s%s%s", name,
 	    near == NULL ? "; `erlmcp config --help` lists all keys" : "; was ",
 	    near == NULL ? "" : near, near == NULL ? "" : " meant?");
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/spelling.h"
 #include "upstream/json_file.h"
 #include "upstream/programs_internal.h"
 
@@ -94,7 +95,8 @@ static enum status read_limits(struct program *p, json_t *entry, char *why)
 		p->time_ms = (int64_t)(seconds * 1000);
 	}
 	if (memory != NULL) {
-		if (!json_is_integer(memory) || json_integer_value(memory) < 1)
+		if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
+		    json_integer_value(memory) > INT32_MAX)
 			return wrong(why, "memory must be a number of MiB");
 		p->memory = (uint64_t)json_integer_value(memory) << 20;
 	}
@@ -130,15 +132,41 @@ static enum status read_program(struct programs *all, json_t *entry, enum offer_
 	return st == ST_OK ? read_limits(p, entry, why) : st;
 }
 
+/* Keys that configure the program. All other keys are published to clients. */
+static const char *const private_keys[] = {"command", "env",         "timeout", "memory", "asks",
+                                           "text",    "completions", "needs",   "later"};
+enum { PRIVATE_KEYS = sizeof private_keys / sizeof private_keys[0] };
+
+static const char *private_key_name(size_t i)
+{
+	return private_keys[i];
+}
+
+/* A misspelled limit would not apply, and a misspelled "env" would publish its secrets. */
+static enum status reject_misspelled_keys(json_t *entry, char *why)
+{
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (entry, key, value) {
+		const char *nearest = spelling_nearest(key, private_key_name, PRIVATE_KEYS);
+
+		if (nearest == NULL || strcmp(key, nearest) == 0 || strcmp(key, "comment") == 0)
+			continue;
+		(void)snprintf(why, SCHEMA_WHY_MAX, "unknown key \"%.64s\" (did you mean \"%s\"?)",
+		               key, nearest);
+		return ST_INVALID;
+	}
+	return ST_OK;
+}
+
 /* What clients are told of an entry: all that is not about running it. */
 static json_t *public_text(json_t *entry, const char *name_key, const char *name)
 {
-	static const char *const ours[] = {"command", "env",         "timeout", "memory", "asks",
-	                                   "text",    "completions", "needs",   "later"};
 	json_t *text = json_copy(entry);
 
-	for (size_t i = 0; i < sizeof ours / sizeof ours[0]; i++)
-		(void)json_object_del(text, ours[i]);
+	for (size_t i = 0; i < PRIVATE_KEYS; i++)
+		(void)json_object_del(text, private_keys[i]);
 	if (text != NULL && json_object_set_new(text, name_key, json_string(name)) != 0) {
 		json_decref(text);
 		text = NULL;
@@ -161,7 +189,9 @@ static enum status add_entry(struct programs *p, const struct section *of, const
 
 	if (!json_is_object(entry))
 		return wrong(why, "it must be an object");
-	st = read_program(p, entry, of->kind, &program, why);
+	st = reject_misspelled_keys(entry, why);
+	if (st == ST_OK)
+		st = read_program(p, entry, of->kind, &program, why);
 	if (st != ST_OK)
 		return st;
 	o.work = program;
