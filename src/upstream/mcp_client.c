@@ -222,7 +222,7 @@ void mcp_client_look(struct mcp_client *c)
 void mcp_client_roots_changed(struct mcp_client *c)
 {
 	/* Who has not begun has not asked, and modern ones ask each time. */
-	if (c->state == READY && !c->modern)
+	if (c->state == READY && !c->modern && c->config.asks && c->config.roots)
 		client_notify(c, "notifications/roots/list_changed", NULL);
 }
 
@@ -346,6 +346,16 @@ static void refuse(struct mcp_client *c, const json_t *id, int code, const char 
 	buf_u8(&c->out, '\n');
 }
 
+static bool is_forwarded_to_client(const struct mcp_client *c, const char *method)
+{
+	if (!c->config.asks)
+		return false;
+	if (strcmp(method, "roots/list") == 0)
+		return c->config.roots;
+	return strcmp(method, "sampling/createMessage") == 0 ||
+	       strcmp(method, "elicitation/create") == 0;
+}
+
 static void take_request(struct mcp_client *c, const struct rpc_message *m)
 {
 	static const struct bytes_view empty = {(const uint8_t *)"{}", 2};
@@ -356,9 +366,7 @@ static void take_request(struct mcp_client *c, const struct rpc_message *m)
 		buf_u8(&c->out, '\n');
 		return;
 	}
-	if (!c->config.asks || (strcmp(m->method, "roots/list") != 0 &&
-	                        strcmp(m->method, "sampling/createMessage") != 0 &&
-	                        strcmp(m->method, "elicitation/create") != 0)) {
+	if (!is_forwarded_to_client(c, m->method)) {
 		refuse(c, m->id, RPC_NO_METHOD, "Method not found");
 		return;
 	}
@@ -561,6 +569,8 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	able = config->asks ? json_pack("{s:{}, s:{}, s:{s:b}}", "sampling", "elicitation", "roots",
 	                                "listChanged", true)
 	                    : json_object();
+	if (!config->roots)
+		(void)json_object_del(able, "roots");
 	if (client_ask(c, REQUEST_HELLO, "initialize",
 	               json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
 	                         mcp_version_name(MCP_2025_11_25), "capabilities", able,

@@ -61,6 +61,7 @@ struct mcp_client_event {
 
 struct mcp_client_config {
 	bool asks;           /* its questions to users are answered */
+	bool roots;          /* with asks: declare the roots capability and forward roots/list */
 	int64_t patience_ms; /* for its handshake, and for each page of a list */
 };
 

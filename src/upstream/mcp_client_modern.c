@@ -69,6 +69,8 @@ void client_modern_describe(const struct mcp_client *c, json_t *params)
 	                   ? json_pack("{s:{}, s:{}, s:{}}", "sampling", "elicitation", "roots")
 	                   : json_object();
 
+	if (!c->config.roots)
+		(void)json_object_del(able, "roots");
 	if (meta == NULL) {
 		meta = json_object();
 		(void)json_object_set_new(params, "_meta", meta);
@@ -143,9 +145,18 @@ bool client_modern_take_questions(struct mcp_client *c, struct request *r, const
 		return true;
 	}
 	json_object_foreach (json_object_get(result, "inputRequests"), name, asked) {
-		if (take_question(c, r, name, asked))
+		const char *method = json_string_value(json_object_get(asked, "method"));
+		const bool denied =
+		    !c->config.roots && method != NULL && strcmp(method, "roots/list") == 0;
+
+		if (!denied && take_question(c, r, name, asked))
 			continue;
-		refuse(c, r, "it asks for what no client of it can answer");
+		if (denied)
+			refuse(c, r,
+			       "the upstream requested the client's roots, but \"forwardRoots\" is "
+			       "off");
+		else
+			refuse(c, r, "it asks for what no client of it can answer");
 		return true;
 	}
 	if (r->open == 0)

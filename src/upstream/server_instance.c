@@ -226,7 +226,8 @@ bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX])
 	const int64_t now_ms = servers_now_ms(s->all);
 	const struct transport_ops ops = {
 	    .arg = r, .said = on_said, .noted = on_line, .lost = on_lost, .ended = on_ended};
-	const struct mcp_client_config client = {.asks = !s->shared, .patience_ms = s->time_ms};
+	const struct mcp_client_config client = {
+	    .asks = !s->shared, .roots = s->forward_roots, .patience_ms = s->time_ms};
 	const char *before = is_too_soon(r, now_ms);
 	enum status st;
 

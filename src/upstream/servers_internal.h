@@ -78,6 +78,7 @@ struct server {
 	char *url;                       /* owned; NULL: it is a program */
 	enum mcp_http_kind kind;         /* ... that it speaks */
 	struct credentials *credentials; /* ... that it wants to see; owned */
+	bool forward_roots;              /* the upstream may request its client's roots */
 	int64_t time_ms;                 /* that a call may take, and its start */
 	uint64_t memory_max;             /* bytes that each of its processes may have; 0: any */
 	bool shared;                     /* one process for all clients, at each node, ... */

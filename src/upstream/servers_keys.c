@@ -39,6 +39,7 @@ static const struct entry_key {
     {"disabled", KEY_BOOLEAN},
     {"enabled", KEY_BOOLEAN},
     {"expand", KEY_BOOLEAN},
+    {"forwardRoots", KEY_BOOLEAN},
     {"prefix", KEY_CUSTOM},
     {"timeout", KEY_CUSTOM},
     {"memory", KEY_CUSTOM},

@@ -231,6 +231,21 @@ static enum status read_state(struct server *s, const json_t *entry, char *why)
 	return servers_wrong(why, "state must be \"session\", \"shared\" or \"cluster\"", "");
 }
 
+/* Servers such as server-filesystem replace their configured directories with the client's roots.
+ * That is safe by default only if the client is the user who started the node. */
+static enum status read_forward_roots(struct server *s, const json_t *entry, char *why)
+{
+	const json_t *forward = json_object_get(entry, "forwardRoots");
+
+	if (s->shared && json_is_true(forward))
+		return servers_wrong(why,
+		                     "\"forwardRoots\" cannot be used when all clients share the "
+		                     "upstream; remove it or change \"state\"",
+		                     "");
+	s->forward_roots = forward == NULL ? s->all->options.local : json_is_true(forward);
+	return ST_OK;
+}
+
 static enum status read_program(struct server *s, const json_t *entry, bool expands, char *why)
 {
 	const char *dir = json_string_value(json_object_get(entry, "cwd"));
@@ -255,6 +270,8 @@ static enum status read_server(struct server *s, json_t *entry, char *why)
 		st = read_prefix(s, entry, why);
 	if (st == ST_OK)
 		st = read_state(s, entry, why);
+	if (st == ST_OK)
+		st = read_forward_roots(s, entry, why);
 	if (st == ST_OK)
 		st = read_memory(s, entry, why);
 	if (st == ST_OK)

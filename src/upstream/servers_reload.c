@@ -28,6 +28,7 @@ static void swap_entries(struct server *a, struct server *b)
 	SWAP(a->url, b->url);
 	SWAP(a->kind, b->kind);
 	SWAP(a->credentials, b->credentials);
+	SWAP(a->forward_roots, b->forward_roots);
 	SWAP(a->time_ms, b->time_ms);
 	SWAP(a->memory_max, b->memory_max);
 }

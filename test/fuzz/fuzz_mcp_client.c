@@ -70,7 +70,8 @@ static void happen(struct world *w, const char *line, size_t len)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct mcp_client_config config = {.asks = size % 2 == 0, .patience_ms = PATIENCE_MS};
+	const struct mcp_client_config config = {
+	    .asks = size % 2 == 0, .roots = size % 3 != 0, .patience_ms = PATIENCE_MS};
 	struct world w = {0};
 
 	if (mcp_client_new(&config, 0, &w.c) != ST_OK)

@@ -68,7 +68,7 @@ def processes(word, lab):
 
 def test_a_server_is_as_if_its_client_had_started_it():
     """progress, questions, folders, changed lists and resources pass; two clients never share what it remembers"""
-    with Gateway(good=python("good", prefix="")).serve("good") as lab:
+    with Gateway(good=python("good", prefix="", forwardRoots=True)).serve("good") as lab:
         one, two = lab.talk(), lab.talk()
         assert one.call("remember", word="a") == "a"
         assert two.call("remember", word="b") == "b"
@@ -176,7 +176,7 @@ def test_the_same_answers_as_direct():
     """server-everything answers through the gateway as it does to a client that started it"""
     if not os.path.exists(EVERYTHING):
         raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
-    with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": ""}).serve("all") as lab:
+    with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}).serve("all") as lab:
         compare(lab)
 
 

@@ -45,7 +45,7 @@ def rewrite(lab, **servers):
 
 def the_same(url, **entry):
     """Does server-everything answer through the gateway as to a client that started it?"""
-    with Gateway(all={"url": url, "prefix": "", **entry}).serve("all") as lab:
+    with Gateway(all={"url": url, "prefix": "", "forwardRoots": True, **entry}).serve("all") as lab:
         compare(lab)
 
 

@@ -69,7 +69,8 @@ static const char *says(struct scene *s, const char *line)
 
 static void begin(struct scene *s, bool asks)
 {
-	const struct mcp_client_config config = {.asks = asks, .patience_ms = PATIENCE_MS};
+	const struct mcp_client_config config = {
+	    .asks = asks, .roots = asks, .patience_ms = PATIENCE_MS};
 
 	*s = (struct scene){.now_ms = 5000};
 	buf_init(&s->trace, SIZE_MAX);
