@@ -125,7 +125,12 @@ static bool has_token(const struct mcp *m, const struct http_head *head)
 static void ask_for_token(struct mcp *m, uint64_t connection)
 {
 	static const char text[] = "This service wants a token: Authorization: Bearer TOKEN\n";
-	static const struct http_field fields[] = {{"WWW-Authenticate", "Bearer"}, {NULL, NULL}};
+	static const struct http_field fields[] = {
+	    {"WWW-Authenticate", "Bearer"},
+	    {"Access-Control-Allow-Origin", "*"},
+	    {"Access-Control-Expose-Headers", "WWW-Authenticate"},
+	    {NULL, NULL},
+	};
 	struct http_answer a = {.code = 401,
 	                        .type = "text/plain; charset=utf-8",
 	                        .fields = fields,
@@ -135,19 +140,23 @@ static void ask_for_token(struct mcp *m, uint64_t connection)
 	frontend_answer(m->frontend, connection, &a);
 }
 
-static void answer_preflight(struct mcp *m, uint64_t connection)
+/* The origin has already been checked. The requested headers are echoed because tools define their
+ * own Mcp-Param-* names, and the wildcard does not cover Authorization (Fetch, "CORS protocol"). */
+static void answer_preflight(struct mcp *m, uint64_t connection, const struct http_head *head)
 {
-	static const struct http_field fields[] = {
+	const struct http_text *requested = http_header(head, "access-control-request-headers");
+	char allowed[HTTP_HEAD_MAX] = "";
+	const struct http_field fields[] = {
 	    {"Access-Control-Allow-Origin", "*"},
 	    {"Access-Control-Allow-Methods", "GET, POST, DELETE"},
-	    {"Access-Control-Allow-Headers",
-	     "Content-Type, Accept, Authorization, Last-Event-ID, Mcp-Session-Id, "
-	     "Mcp-Protocol-Version, Mcp-Method, Mcp-Name"},
+	    {"Access-Control-Allow-Headers", allowed},
 	    {"Access-Control-Max-Age", "86400"},
 	    {NULL, NULL},
 	};
 	struct http_answer a = {.code = 204, .fields = fields};
 
+	if (requested != NULL)
+		(void)snprintf(allowed, sizeof allowed, "%.*s", (int)requested->len, requested->at);
 	frontend_answer(m->frontend, connection, &a);
 }
 
@@ -190,7 +199,7 @@ bool mcp_guard(struct mcp *m, uint64_t connection, const struct http_head *head,
 		return false;
 	}
 	if (head->verb == VERB_OPTIONS) {
-		answer_preflight(m, connection);
+		answer_preflight(m, connection, head);
 		return false;
 	}
 	if (entry == ENTRY_UNKNOWN) {
