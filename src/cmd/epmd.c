@@ -15,6 +15,7 @@
 #include "base/buf.h"
 #include "dist/epmd.h"
 #include "io/epmd_alone.h"
+#include "io/net_socket.h"
 
 enum { EPMD_PORT = 4369 };
 
@@ -200,7 +201,7 @@ static int server(const struct options *o)
 	if (st == ST_OK)
 		return 0;
 	fprintf(stderr, "epmd: port %u: %s\n", o->port,
-	        st == ST_EXISTS ? "in use; another epmd serves it" : status_text(st));
+	        st == ST_EXISTS ? "in use; another epmd serves it" : net_socket_listen_error(st));
 	return 1;
 }
 

@@ -407,9 +407,31 @@ static void adopt(struct child *c, struct uv_loop_s *loop, const int ours[FILES]
 		(void)uv_timer_start(&c->timer, on_time, (uint64_t)c->config.time_ms, 0);
 }
 
+/* posix_spawnp() reports a failed chdir() and a failed exec with the same error numbers. */
+static void describe_spawn_error(const struct child_config *config, int error, char *why)
+{
+	if (config->dir != NULL && access(config->dir, X_OK) != 0)
+		(void)snprintf(why, CHILD_WHY_MAX, "cannot enter the working directory: %s",
+		               strerror(errno));
+	else if (error == ENOENT && strchr(config->argv[0], '/') == NULL)
+		(void)snprintf(why, CHILD_WHY_MAX, "this node has no such program in its PATH");
+	else if (error == ENOENT)
+		(void)snprintf(why, CHILD_WHY_MAX, "the program or its interpreter does not exist");
+	else
+		(void)snprintf(why, CHILD_WHY_MAX, "cannot execute: %s", strerror(error));
+}
+
+static enum status report_errno(const char *operation, char *why)
+{
+	const int error = errno;
+
+	(void)snprintf(why, CHILD_WHY_MAX, "%s: %s", operation, strerror(error));
+	return error == ENOMEM ? ST_NOMEM : ST_IO;
+}
+
 enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
                         const struct child_ops *ops, const void *input, size_t len,
-                        struct child **ret)
+                        struct child **ret, char why[CHILD_WHY_MAX])
 {
 	struct child *c = calloc(1, sizeof *c);
 	int theirs[FILES];
@@ -417,22 +439,30 @@ enum status child_start(struct uv_loop_s *loop, const struct child_config *confi
 	enum status st;
 
 	if (c == NULL)
-		return ST_NOMEM;
+		return report_errno("cannot start", why);
 	c->config = *config;
 	c->ops = *ops;
 	buf_init(&c->output, config->output_max);
 	buf_init(&c->line, CHILD_LINE_MAX);
-	st = open_pipes(ours, theirs) ? status_of(spawn(config, theirs, &c->pid)) : ST_NOMEM;
+	if (open_pipes(ours, theirs)) {
+		const int error = spawn(config, theirs, &c->pid);
+
+		if (error != 0)
+			describe_spawn_error(config, error, why);
+		st = status_of(error);
+	} else {
+		st = report_errno("cannot create pipes", why);
+	}
 	close_files(theirs);
 	if (st == ST_OK) {
 		child_guard_watch(config->guard, c->pid, config->only_with_us);
 		limit(c);
 		c->exit_fd = (int)syscall(SYS_pidfd_open, c->pid, 0);
 		if (c->exit_fd < 0) {
+			st = report_errno("cannot monitor the process: pidfd_open", why);
 			kill_group(c);
 			child_guard_release(config->guard, c->pid);
 			(void)waitpid(c->pid, NULL, 0);
-			st = ST_NOMEM;
 		}
 	}
 	if (st != ST_OK) {

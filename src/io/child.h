@@ -19,6 +19,7 @@ struct child;
 struct child_guard; /* child_guard.h */
 
 enum {
+	CHILD_WHY_MAX = 128,        /* bytes of an error message from child_start() */
 	CHILD_LINE_MAX = 64 * 1024, /* of standard error; longer ones come in parts */
 	CHILD_LINGER_MS = 1000,     /* for its last words, when others hold its files open */
 	CHILD_INPUT_MAX = 64 << 20, /* bytes that wait to be read by it */
@@ -59,10 +60,11 @@ struct child_ops {
 };
 
 /* Start it, and have it read input. ST_NOT_FOUND: there is no such program; ST_REFUSED: it may not
- * be run; ST_NOMEM, ST_IO. Copies config, ops and input. */
+ * be run; ST_NOMEM, ST_IO. On failure, why names the operation and the cause. Copies config, ops
+ * and input. */
 CHECKED enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
                                 const struct child_ops *ops, const void *input, size_t len,
-                                struct child **ret);
+                                struct child **ret, char why[CHILD_WHY_MAX]);
 /* More input, for one that talks. */
 void child_say(struct child *c, const void *input, size_t len);
 /* Hear nothing of it for a while: it has to wait when it says more than fits into its pipes. */

@@ -18,7 +18,8 @@ enum {
 	CHILD_GUARD_PATIENCE_MS = 1000, /* with a process that stands still */
 };
 
-/* The guard keeps the memory that this process has now: start it early. ST_NOMEM. */
+/* The guard keeps the memory that this process has now: start it early. On failure, returns
+ * ST_NOMEM with the cause in errno. */
 CHECKED enum status child_guard_open(struct child_guard **ret);
 /* End the guard, and what is still watched. Works on NULL, as the others do. */
 void child_guard_close(struct child_guard *g);

@@ -158,9 +158,12 @@ static enum status listen_in_range(const struct net_config *config, int *ret_fd,
 		*why =
 		    "inet_dist_use_interface is not an address of this host: use one of its own, "
 		    "or leave the setting out to listen on all";
-	else if (st == ST_IO)
+	else if (st == ST_REFUSED)
 		*why = "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
 		       "below 1024 need privileges";
+	else if (st != ST_OK && st != ST_INVALID)
+		*why = "cannot open the distribution socket: check the limit on open files, and "
+		       "that the kernel supports the address family";
 	return st;
 }
 

@@ -45,7 +45,10 @@ static enum status listen_on(const union address *address, int *ret_fd)
 		*ret_fd = fd;
 		return ST_OK;
 	}
-	st = errno == EADDRINUSE ? ST_EXISTS : errno == EADDRNOTAVAIL ? ST_INVALID : ST_IO;
+	st = errno == EADDRINUSE      ? ST_EXISTS
+	     : errno == EADDRNOTAVAIL ? ST_INVALID
+	     : errno == EACCES        ? ST_REFUSED
+	                              : ST_IO;
 	close(fd);
 	return st;
 }
@@ -61,6 +64,17 @@ enum status net_socket_listen(const char *address, uint16_t port, int *ret_fd)
 	for (size_t i = 0; i < 2 && st != ST_OK && st != ST_EXISTS; i++)
 		st = address_parse(places[i], port, &at) ? listen_on(&at, ret_fd) : ST_INVALID;
 	return st;
+}
+
+const char *net_socket_listen_error(enum status st)
+{
+	if (st == ST_EXISTS)
+		return "address already in use";
+	if (st == ST_INVALID)
+		return "not an address of this host";
+	if (st == ST_REFUSED)
+		return "permission denied (ports below 1024 need CAP_NET_BIND_SERVICE)";
+	return status_text(st);
 }
 
 void net_socket_tune(int fd, unsigned user_timeout_ms)

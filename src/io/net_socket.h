@@ -13,8 +13,10 @@ struct link_path;
 
 /* A listening TCP socket on an address of this host, IPv4 or IPv6; "": on all of both, or of IPv4
  * where there is no IPv6. ST_EXISTS: the port is in use; ST_INVALID: it is no address of this host;
- * ST_IO: anything else. */
+ * ST_REFUSED: permission denied; ST_IO: anything else. */
 CHECKED enum status net_socket_listen(const char *address, uint16_t port, int *ret_fd);
+/* Return a static description of a failure of net_socket_listen(). */
+const char *net_socket_listen_error(enum status st);
 /* No delay, little in the kernel, no exponential retries. user_timeout_ms: see tcp(7). */
 void net_socket_tune(int fd, unsigned user_timeout_ms);
 /* For clients who stay for hours, set on the socket that accepts them: no delay, and who is lost

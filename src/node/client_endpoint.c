@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "io/clients.h"
+#include "io/net_socket.h"
 #include "node/node_internal.h"
 #include "session/command.h"
 #include "session/limits.h"
@@ -192,6 +193,6 @@ bool node_open_clients(struct node *n)
 	log_line(n->log, LOG_ERROR,
 	         "The client channel cannot listen on %s, port %u: %s. Choose another client_port "
 	         "or client_interface, or port 0 for no such channel",
-	         n->config->client_interface, n->config->client_port, status_text(st));
+	         n->config->client_interface, n->config->client_port, net_socket_listen_error(st));
 	return false;
 }

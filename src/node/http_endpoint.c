@@ -9,6 +9,7 @@
 #include "base/json_text.h"
 #include "frontend/mcp.h"
 #include "frontend/probes.h"
+#include "io/net_socket.h"
 #include "node/explain.h"
 #include "node/health.h"
 #include "node/host_figures.h"
@@ -302,6 +303,6 @@ bool node_open_http(struct node *n)
 		    "without it; choose another http_port or http_interface, or port 0 for none",
 		    n->config->http_interface[0] == '\0' ? "all addresses"
 		                                         : n->config->http_interface,
-		    n->config->http_port, status_text(st));
+		    n->config->http_port, net_socket_listen_error(st));
 	return true;
 }

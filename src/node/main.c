@@ -208,7 +208,8 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		log_line(n->log, LOG_ERROR,
 		         "%s/identity: %s (%s). Restore it, or move the whole data "
 		         "directory aside to rejoin as a new member",
-		         n->config->data_dir, status_text(st), fault.what);
+		         n->config->data_dir, st == ST_IO ? strerror(errno) : status_text(st),
+		         fault.what);
 		return false;
 	}
 	if (!log_is_ours(n, raft_dir, id))
@@ -219,7 +220,7 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		st = identity_file_store(&n->identity, id);
 	if (st != ST_OK)
 		log_line(n->log, LOG_ERROR, "The data directory %s cannot be written: %s",
-		         n->config->data_dir, status_text(st));
+		         n->config->data_dir, st == ST_IO ? strerror(errno) : status_text(st));
 	return st == ST_OK;
 }
 

@@ -180,7 +180,8 @@ static enum status put_words(struct buf *b, const struct program *of, json_t *ar
 	return st;
 }
 
-static enum status run(struct run *r, struct uv_loop_s *loop, json_t *arguments)
+static enum status run(struct run *r, struct uv_loop_s *loop, json_t *arguments,
+                       char why[CHILD_WHY_MAX])
 {
 	const struct program *of = r->program;
 	const struct child_ops ops = {.arg = r, .line = on_line, .ended = on_ended};
@@ -207,7 +208,7 @@ static enum status run(struct run *r, struct uv_loop_s *loop, json_t *arguments)
 	if (st == ST_OK)
 		st = buf_status(&input);
 	if (st == ST_OK)
-		st = child_start(loop, &config, &ops, input.base, input.len, &r->child);
+		st = child_start(loop, &config, &ops, input.base, input.len, &r->child, why);
 	buf_close(&text);
 	buf_close(&input);
 	return st;
@@ -218,19 +219,20 @@ static void start(const struct programs *p, const struct program *of, struct cal
 	const bool resource = c->offer->kind == OFFER_RESOURCE || c->offer->kind == OFFER_TEMPLATE;
 	struct run *r = calloc(1, sizeof *r);
 	enum status st = ST_NOMEM;
+	char cause[CHILD_WHY_MAX] = "out of memory";
 	char failed[256];
 
 	if (r != NULL) {
 		*r = (struct run){.program = of, .call = c};
 		c->work = r;
-		st =
-		    run(r, p->loop, resource ? c->params : json_object_get(c->params, "arguments"));
+		st = run(r, p->loop, resource ? c->params : json_object_get(c->params, "arguments"),
+		         cause);
 	}
 	if (st == ST_OK)
 		return;
 	free(r);
 	(void)snprintf(failed, sizeof failed, "%s: %s", of->argv[0],
-	               st == ST_INVALID ? "an argument must not have a NUL" : status_text(st));
+	               st == ST_INVALID ? "an argument must not have a NUL" : cause);
 	output_tell(c, (struct bytes_view){NULL, 0}, failed);
 }
 

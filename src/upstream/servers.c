@@ -2,6 +2,7 @@
 #include "upstream/servers.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -396,8 +397,12 @@ enum status servers_open(const char *path, const struct servers_options *options
 	st = servers_load(s, path, why);
 	if (st == ST_OK)
 		st = servers_read(s, why);
-	if (st == ST_OK)
+	if (st == ST_OK) {
 		st = child_guard_open(&s->guard);
+		if (st != ST_OK)
+			(void)snprintf(why, SERVERS_WHY_MAX, "cannot start the guard process: %s",
+			               strerror(errno));
+	}
 	if (st == ST_OK)
 		*ret = s;
 	else

@@ -98,6 +98,7 @@ enum status transport_open_process(struct server *s, const struct transport_ops 
 	struct process *p = calloc(1, sizeof *p);
 	const struct child_ops child = {
 	    .arg = p, .line = on_line, .said = on_said, .ended = on_ended};
+	char cause[CHILD_WHY_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
 
 	if (p != NULL) {
@@ -105,15 +106,13 @@ enum status transport_open_process(struct server *s, const struct transport_ops 
 		                      .ops = *ops,
 		                      .server = s,
 		                      .began_ms = servers_now_ms(s->all)};
-		st = child_start(s->all->loop, &config, &child, "", 0, &p->child);
+		st = child_start(s->all->loop, &config, &child, "", 0, &p->child, cause);
 	}
 	if (st == ST_OK) {
 		*ret = &p->transport;
 		return ST_OK;
 	}
 	free(p);
-	(void)snprintf(why, SERVERS_WHY_MAX, "%.512s: %s", s->argv[0],
-	               st == ST_NOT_FOUND ? "this node has no such program in its PATH"
-	                                  : status_text(st));
+	(void)snprintf(why, SERVERS_WHY_MAX, "%.512s: %s", s->argv[0], cause);
 	return st;
 }
