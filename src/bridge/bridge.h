@@ -22,7 +22,7 @@ struct bridge;
 
 enum {
 	BRIDGE_NODES_MAX = 16,          /* as many as a cluster has members */
-	BRIDGE_LINE_MAX = 64 << 20,     /* bytes of a message: what a node reads at most */
+	BRIDGE_LINE_MAX = 64 << 20,     /* bytes of a message; /mcp accepts only 16 MiB */
 	BRIDGE_WAITING_MAX = 128 << 20, /* ... of all that are under way, before no more are read */
 	BRIDGE_OPERATIONS_MAX = 1024,   /* ... and so many of them: each has a connection */
 	BRIDGE_PROBE_MS = 2000,       /* a node that does not answer /readyz for so long is lost */

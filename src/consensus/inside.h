@@ -76,7 +76,7 @@ struct outcomes {
 
 /* Commands collected for the next entry. */
 struct batch {
-	struct buf bytes; /* framed: see batch.c */
+	struct buf bytes; /* framed: see machine.c */
 	uint64_t *tags;   /* owned; BATCH_COMMANDS_MAX of them */
 	size_t n;         /* commands */
 	int64_t since_us; /* when the first of them came */

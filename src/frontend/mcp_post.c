@@ -120,7 +120,6 @@ static void answer(struct response *r, const json_t *id, const struct buf *resul
 	buf_close(&text);
 }
 
-/* A wrong argument is the model's mistake, which it can mend when it is told: a result. */
 /* An argument that a prompt needs and does not get; NULL: it has all. */
 static const char *find_missing(const struct offer *offer, const json_t *arguments)
 {
@@ -138,6 +137,7 @@ static const char *find_missing(const struct offer *offer, const json_t *argumen
 	return NULL;
 }
 
+/* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
 bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct offer *offer)
 {
 	json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
