@@ -12,6 +12,7 @@ class Conversation:
     def __init__(self, *command, **settings):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **settings)
         self.number = 0
+        self.root = "file:///here"  # returned for roots/list
         self.heard = []
         self.ask("initialize", protocolVersion="2025-11-25", capabilities=ABLE,
                  clientInfo={"name": "test", "version": "1"})
@@ -40,7 +41,7 @@ class Conversation:
             message = json.loads(line)
             self.heard.append(message)
             if message.get("method") == "roots/list":
-                self.say(id=message["id"], result={"roots": [{"uri": "file:///here", "name": "here"}]})
+                self.say(id=message["id"], result={"roots": [{"uri": self.root, "name": "here"}]})
             elif "id" in message and "method" in message:
                 self.say(id=message["id"], result={"action": "accept", "content": {"name": "Ada"}})
             if wanted(message):

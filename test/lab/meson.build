@@ -30,6 +30,7 @@ lab_tests = [
   ['calls', 'gateway', parallel],
   ['erlang', 'gateway', serial],
   ['examples', 'gateway', parallel],
+  ['gateway_config', 'gateway', parallel],
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],
   ['operators', 'gateway', parallel],
