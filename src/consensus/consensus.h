@@ -127,6 +127,12 @@ void consensus_flush(struct consensus *c);
  * answered just then, no longer than the commit took: see struct gather. */
 void consensus_flush_gathered(struct consensus *c);
 
+/* Send the commit index to each follower and standby that has stored entries it does not know to
+ * be committed. libraft alone would wait for the next entry or heartbeat. Call this once per loop
+ * iteration, after flushing: a new entry carries the index and saves the extra message. Does
+ * nothing unless this node is the leader. */
+void consensus_announce_commit(struct consensus *c);
+
 /* Leader only: see that an entry of this term gets committed, so that reads can be served.
  * A new leader does this by itself; calling it again costs nothing. */
 void consensus_settle(struct consensus *c);

@@ -29,6 +29,7 @@ struct way {
 	raft_index first;         /* of them */
 	raft_index last;          /* of them; 0: none are */
 	raft_index match;         /* as last seen */
+	raft_index commit_sent;   /* highest commit index conveyed to the member */
 	int64_t moved_ms;         /* when something was last sent or acknowledged */
 	int64_t heartbeat_ms;     /* when the member was last sent an empty message */
 	int64_t refused_ms;       /* when a refusal last made us start anew */

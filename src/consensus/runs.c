@@ -95,6 +95,16 @@ static void review(struct consensus *c, struct peer *peer)
 		runs_forget(way, 0);
 }
 
+/* A follower advances its commit index only up to the last entry that the message covers
+ * (Raft thesis, figure 3.1). */
+static void record_commit_sent(struct way *way, raft_index leader_commit, raft_index last_covered)
+{
+	const raft_index commit = leader_commit < last_covered ? leader_commit : last_covered;
+
+	if (commit > way->commit_sent)
+		way->commit_sent = commit;
+}
+
 static void send_some(struct consensus *c, struct peer *peer, struct run *run)
 {
 	const struct raft_append_entries *a = &run->message.append_entries;
@@ -111,6 +121,7 @@ static void send_some(struct consensus *c, struct peer *peer, struct run *run)
 	wire_encode(&c->out, &run->message, run->next, n);
 	send_to_member(c, peer->id, peer->way.name, TRAFFIC_NORMAL);
 	run->next += n;
+	record_commit_sent(&peer->way, a->leader_commit, a->prev_log_index + run->next);
 	peer->way.moved_ms = inside_now_ms(c);
 }
 
@@ -183,6 +194,38 @@ void runs_heartbeat(struct consensus *c, struct peer *peer, const struct raft_me
 	buf_reset(&c->out);
 	wire_encode(&c->out, &empty, 0, 0);
 	send_to_member(c, peer->id, peer->way.name, TRAFFIC_URGENT);
+}
+
+/* The message refers to the last acknowledged entry, so the follower accepts it even if it
+ * overtakes entries in flight. If it is lost, the next heartbeat carries the same index. */
+static void send_commit_index(struct consensus *c, struct peer *peer)
+{
+	const raft_index match = match_of(c, peer->id);
+	const struct raft_message m = {
+	    .type = RAFT_APPEND_ENTRIES,
+	    .server_id = peer->id,
+	    .append_entries = {.term = c->raft.current_term,
+	                       .prev_log_index = match,
+	                       .prev_log_term = trail_term(&c->raft.trail, match),
+	                       .leader_commit = c->raft.commit_index}};
+
+	if (match <= peer->way.commit_sent || m.append_entries.prev_log_term == 0)
+		return;
+	record_commit_sent(&peer->way, c->raft.commit_index, match);
+	runs_heartbeat(c, peer, &m);
+}
+
+void consensus_announce_commit(struct consensus *c)
+{
+	assert(c->depth == 0);
+	if (!c->started || c->closing || c->failed || c->raft.state != RAFT_LEADER)
+		return;
+	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+		struct peer *peer = &c->peers[i];
+
+		if (peer->way.name[0] != '\0' && peer->way.commit_sent < c->raft.commit_index)
+			send_commit_index(c, peer);
+	}
 }
 
 /* How many of the entries from index on are on their way already; what does not continue them

@@ -378,6 +378,7 @@ static void turn(struct core *c)
 		core_send_writes(c, now_us);
 		core_send_reads(c, now_us);
 		consensus_flush_gathered(c->consensus);
+		consensus_announce_commit(c->consensus);
 		core_note_disk(c, c->view.role == ROLE_LEADER && consensus_disk_full(c->consensus),
 		               consensus_disk_short(c->consensus));
 		core_open_round(c);

@@ -364,6 +364,10 @@ static void step(struct raft_cluster *rc, int64_t end_us)
 			consensus_tick(node->consensus);
 	}
 	deliver(rc);
+	for (i = 0; i < rc->n; i++) {
+		if (rc->nodes[i].up)
+			consensus_announce_commit(rc->nodes[i].consensus);
+	}
 }
 
 bool rc_run_until(struct raft_cluster *rc, rc_until until, unsigned arg, int64_t ms)
