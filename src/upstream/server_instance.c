@@ -11,6 +11,8 @@
 enum {
 	NOTE_MAX = 255,   /* bytes of a line of standard error that people see */
 	LINE_COST = 4096, /* each line is read, and told: more work than its bytes */
+	/* Log and progress output that may accompany each response without counting as a flood. */
+	RESPONSE_ALLOWANCE = 16 * LINE_COST,
 };
 
 /* --- What it is told ---------------------------------------------------------------------- */
@@ -121,18 +123,26 @@ static void over(struct instance *r, const char *why)
 	instance_go_on(r, came_up, why);
 }
 
-/* Who talks without end must not keep this thread from all others. */
-static void count(struct instance *r, size_t len)
+/* Stop reading while unsolicited output exceeds the budget, so that a flooding upstream cannot
+ * monopolize the HTTP thread. */
+static void update_throttle(struct instance *r)
 {
-	r->said += len + LINE_COST;
-	if (r->said > r->may_say)
-		transport_pause(r->transport, true);
+	const bool over_budget = r->said > r->may_say;
+
+	if (r->transport == NULL || over_budget == r->throttled)
+		return;
+	r->throttled = over_budget;
+	transport_pause(r->transport, over_budget);
 }
 
-/* Answers are as many as its clients want. */
-static void was_asked(struct instance *r)
+/* The current message answers a pending request. Clients determine the rate of those, so it does
+ * not count against the budget. */
+static void refund_response(struct instance *r)
 {
-	r->said -= r->said < LINE_COST ? r->said : LINE_COST;
+	const size_t refund = r->message_cost + RESPONSE_ALLOWANCE;
+
+	r->said -= r->said < refund ? r->said : refund;
+	r->message_cost = 0;
 }
 
 /* Half as much next time, as long as it does not stop: this thread has others to hear. */
@@ -140,24 +150,26 @@ static void hear_again(struct instance *r)
 {
 	const bool too_much = r->said > r->may_say;
 
-	if (too_much)
-		transport_pause(r->transport, false);
 	r->said = 0;
 	if (too_much && r->may_say > SERVER_SAID_MIN)
 		r->may_say /= 2;
 	else if (!too_much && r->may_say < SERVER_SAID_MAX)
 		r->may_say *= 2;
+	update_throttle(r);
 }
 
 static void on_said(void *arg, const char *line, size_t len)
 {
 	struct instance *r = arg;
 
-	count(r, len);
+	r->message_cost = len + LINE_COST;
+	r->said += r->message_cost;
 	if (!r->ready && !transport_remembers(r->transport))
 		mcp_client_has_no_session(r->client);
 	mcp_client_line(r->client, servers_now_ms(r->server->all), line, len);
 	instance_turn(r);
+	r->message_cost = 0;
+	update_throttle(r);
 }
 
 /* A line of its own goes to the log, as long as there are few. */
@@ -182,7 +194,8 @@ static void on_line(void *arg, const char *line, size_t len)
 	struct server *s = r->server;
 	const size_t n = len < NOTE_MAX ? len : NOTE_MAX;
 
-	count(r, len);
+	r->said += len + LINE_COST;
+	update_throttle(r);
 	if (strspn(line, " \t\r") < len)
 		(void)snprintf(s->said, sizeof s->said, "%.*s", (int)n, line);
 	log_line(s, "", line, n);
@@ -244,6 +257,7 @@ bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX])
 		r->began_ms = now_ms;
 		r->said = 0;
 		r->may_say = SERVER_SAID_MAX;
+		r->throttled = false;
 		return true;
 	}
 	mcp_client_free(r->client);
@@ -381,7 +395,7 @@ static void act(struct instance *r, const struct mcp_client_event *e)
 		break;
 	case MCP_SERVER_ANSWERS:
 	case MCP_SERVER_REFUSES:
-		was_asked(r);
+		refund_response(r);
 		act_on_work(instance_find_work(r, e->request), e);
 		break;
 	case MCP_SERVER_PROGRESS:

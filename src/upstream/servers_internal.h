@@ -120,7 +120,10 @@ struct instance {
 	bool outdated;  /* its server is another one in the file now */
 	bool remembers; /* it has worked since it began */
 	bool forgot;    /* ... and is gone, which its client was not told */
+	bool throttled; /* reading is paused because `said` exceeds `may_say` */
 	struct queue works;
+	size_t message_cost; /* share of `said` charged for the message being processed */
+
 	json_t *questions; /* that wait for others to be answered; owned */
 	size_t said;       /* bytes since the last tick, ... */
 	size_t may_say;    /* ... beyond which it is paused */

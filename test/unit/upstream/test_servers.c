@@ -243,7 +243,7 @@ static void on_end(struct call *c, struct bytes_view result)
 	memcpy(w->said, result.at, result.len);
 }
 
-static void begin(struct world *w)
+static void begin_with_script(struct world *w, const char *script)
 {
 	const struct servers_ops ops = {.arg = w,
 	                                .log = on_world_log,
@@ -253,7 +253,7 @@ static void begin(struct world *w)
 	                                .now_us = world_now};
 
 	json_t *file = json_pack("{s:{s:{s:s, s:[s, s], s:s, s:b}}}", "mcpServers", "s", "command",
-	                         "sh", "args", "-c", teller, "prefix", "", "expand", false);
+	                         "sh", "args", "-c", script, "prefix", "", "expand", false);
 	char *text = json_dumps(file, 0);
 
 	memset(w, 0, sizeof *w);
@@ -267,6 +267,11 @@ static void begin(struct world *w)
 	servers_tick(w->reading.servers);
 	while (catalog_count(w->catalog, OFFER_TOOL) == 0)
 		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
+}
+
+static void begin(struct world *w)
+{
+	begin_with_script(w, teller);
 }
 
 /* What the tool answers this client: the number of its process; *ret_noted: that it is a new one.
@@ -347,6 +352,51 @@ static int n_processes(const struct world *w)
 	return n;
 }
 
+/* The clock stands still, so a call that had to wait for servers_tick() would never return. */
+TEST(requested_responses_are_not_throttled)
+{
+	char script[1024];
+	struct world w;
+	bool noted;
+
+	/* Each response is padded to 100 kB and comes with a log line. */
+	(void)snprintf(script, sizeof script, "%s\n%s",
+	               "echo() { printf 'log\\n' >&2; printf '%100000s\\n' \"$1\"; }", teller);
+	begin_with_script(&w, script);
+	for (int i = 0; i < 300; i++)
+		assert_true(call(&w, 1, 0, &noted) > 0);
+	end(&w);
+}
+
+TEST(unsolicited_responses_are_throttled_until_the_next_tick)
+{
+	const struct instance *r;
+	char script[1024];
+	struct world w;
+	bool noted;
+
+	/* The response to the first call is repeated forever. */
+	(void)snprintf(
+	    script, sizeof script, "%s\n%s",
+	    "echo() { case $1 in *content*) yes \"$1\" ;; esac; printf '%s\\n' \"$1\"; }", teller);
+	begin_with_script(&w, script);
+	(void)call(&w, 1, 0, &noted);
+	r = CONTAINER_OF(first(&w.reading)->instances.prev, struct instance, link);
+	for (int tick = 0; tick < 3; tick++) {
+		size_t charged;
+
+		while (r->said <= r->may_say)
+			assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
+		charged = r->said;
+		for (int i = 0; i < 1000; i++)
+			(void)uv_run(&w.loop, UV_RUN_NOWAIT);
+		assert_int_equal(r->said, charged);
+		assert_int_equal(r->may_say, SERVER_SAID_MAX >> tick);
+		servers_tick(w.reading.servers);
+	}
+	end(&w);
+}
+
 TEST(there_are_not_more_processes_than_may_be)
 {
 	struct world w;
@@ -400,6 +450,8 @@ int main(void)
 	    cmocka_unit_test(who_needs_a_variable_that_nobody_has_is_left_out),
 	    cmocka_unit_test(mistakes_are_named),
 	    cmocka_unit_test(each_client_has_a_process_until_he_leaves_it_alone),
+	    cmocka_unit_test(requested_responses_are_not_throttled),
+	    cmocka_unit_test(unsolicited_responses_are_throttled_until_the_next_tick),
 	    cmocka_unit_test(there_are_not_more_processes_than_may_be),
 	    cmocka_unit_test(patterns_allow_and_take_back),
 	    cmocka_unit_test(who_fails_again_and_again_is_tried_less_and_less),
