@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -18,7 +19,6 @@
 #include "base/queue.h"
 #include "io/child_guard.h"
 
-enum { NICE = 5 }; /* as setpriority(2) has it */
 enum { FILES = 3, READ_BYTES = 64 * 1024 };
 
 struct child {
@@ -301,6 +301,29 @@ static enum status status_of(int error)
 	}
 }
 
+/* Returns true if this process has no controlling terminal afterwards. Its standard files and
+ * Ctrl-C keep working. A session leader stays attached, because it would hang up the session. */
+static bool detach_from_terminal(void)
+{
+	const int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	bool detached;
+
+	if (fd < 0)
+		return errno == ENXIO;
+	detached = getsid(0) != getpid() && ioctl(fd, TIOCNOTTY) == 0;
+	(void)close(fd);
+	return detached;
+}
+
+/* With autogroup scheduling, each session gets an equal share of the CPU regardless of nice values
+ * (sched(7)), so a few dozen busy children in their own sessions starve the Raft thread. A child
+ * gets a new session only if that is the only way to keep it off the terminal. */
+static short spawn_flags(void)
+{
+	return (short)(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK |
+	               (detach_from_terminal() ? POSIX_SPAWN_SETPGROUP : POSIX_SPAWN_SETSID));
+}
+
 /* Its ends become files 0 to 2; nothing else is open there, and no signal is ignored. */
 static int spawn(const struct child_config *config, const int theirs[FILES], pid_t *ret)
 {
@@ -319,8 +342,7 @@ static int spawn(const struct child_config *config, const int theirs[FILES], pid
 	(void)posix_spawnattr_setsigdefault(&how, &signals);
 	(void)sigemptyset(&signals);
 	(void)posix_spawnattr_setsigmask(&how, &signals);
-	(void)posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK |
-	                                         POSIX_SPAWN_SETSID);
+	(void)posix_spawnattr_setflags(&how, spawn_flags());
 	error = config->dir == NULL ? 0 : posix_spawn_file_actions_addchdir_np(&files, config->dir);
 	for (int i = 0; error == 0 && i < FILES; i++)
 		error = posix_spawn_file_actions_adddup2(&files, theirs[i], i);
@@ -358,8 +380,9 @@ static void limit(const struct child *c)
 	if (c->config.memory > 0)
 		(void)prlimit(c->pid, RLIMIT_DATA, &memory, NULL);
 	be_killed_first(c->pid);
-	/* Some start with seconds of work on all processors: this one has to be heard meanwhile. */
-	(void)setpriority(PRIO_PROCESS, (id_t)c->pid, NICE);
+	/* Heartbeats must not wait for CPU-heavy startups. PRIO_PGRP includes any threads and
+	 * processes that the child has already created. */
+	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + CHILD_NICE);
 }
 
 /* This process has standard files of its own, so none of these gets a number of theirs. */

@@ -4,7 +4,10 @@
  * No shell is between; nothing of this process is passed on but the three standard files and what
  * the caller gives as environment. A program gets a process group of its own, which is killed when
  * it ends, takes too long, says too much, or is not wanted any more: nothing of it stays behind.
- * Starting one copies no memory of this process (posix_spawn(3)), however much it has. */
+ * Starting one copies no memory of this process (posix_spawn(3)), however much it has.
+ *
+ * Programs run at a lower CPU priority and have no controlling terminal. To that end, starting one
+ * detaches this process from its own, unless it is a session leader. */
 #ifndef IO_CHILD_H
 #define IO_CHILD_H
 
@@ -24,6 +27,7 @@ enum {
 	CHILD_LINGER_MS = 1000,     /* for its last words, when others hold its files open */
 	CHILD_INPUT_MAX = 64 << 20, /* bytes that wait to be read by it */
 	CHILD_LEAVE_MS = 500,       /* for its end after its input's; then as long after SIGTERM */
+	CHILD_NICE = 10,            /* added to the nice value of this process, as by nice(1) */
 };
 
 struct child_config {

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
@@ -332,12 +333,63 @@ TEST(a_program_that_is_not_there_is_named_at_once)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* Session, controlling terminal and nice value are fields 6, 7 and 19 of proc_pid_stat(5). */
+static bool child_is_scheduled_below_us(bool same_session)
+{
+	const int nice = getpriority(PRIO_PROCESS, 0) + CHILD_NICE;
+	struct run r;
+	char *field;
+
+	run(&r, "read -r go; cut -d' ' -f6,7,19 /proc/$$/stat", &(struct child_config){0}, "go\n");
+	return (strtol(r.output, &field, 10) == getsid(0)) == same_session &&
+	       strtol(field, &field, 10) == 0 && strtol(field, NULL, 10) == (nice < 19 ? nice : 19);
+}
+
+static bool succeeds_in_subprocess(bool (*check)(void))
+{
+	const pid_t pid = fork();
+	int status;
+
+	if (pid == 0)
+		_exit(check() ? 0 : 1);
+	return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+static bool check_as_shell_job(void)
+{
+	return child_is_scheduled_below_us(true);
+}
+
+static bool check_as_daemon(void)
+{
+	return setsid() > 0 && child_is_scheduled_below_us(true);
+}
+
+static bool check_on_terminal(void)
+{
+	const int terminal = posix_openpt(O_RDWR | O_NOCTTY);
+	char name[64];
+
+	return terminal >= 0 && unlockpt(terminal) == 0 &&
+	       ptsname_r(terminal, name, sizeof name) == 0 && setsid() > 0 &&
+	       open(name, O_RDWR | O_CLOEXEC) >= 0 && succeeds_in_subprocess(check_as_shell_job) &&
+	       child_is_scheduled_below_us(false);
+}
+
+/* In a session of its own, a child's nice value has no effect under autogroup scheduling. */
+TEST(a_child_shares_our_session_at_lower_priority_without_a_terminal)
+{
+	assert_true(succeeds_in_subprocess(check_as_daemon));
+	assert_true(succeeds_in_subprocess(check_on_terminal));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(a_text_goes_in_and_a_text_comes_out),
 	    cmocka_unit_test(an_empty_line_is_a_text_too),
 	    cmocka_unit_test(it_gets_nothing_of_ours_but_what_it_is_given),
+	    cmocka_unit_test(a_child_shares_our_session_at_lower_priority_without_a_terminal),
 	    cmocka_unit_test(large_texts_pass_both_ways),
 	    cmocka_unit_test(who_takes_too_long_goes_with_all_that_he_started),
 	    cmocka_unit_test(who_is_dropped_says_nothing_any_more),
