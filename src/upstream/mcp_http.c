@@ -134,13 +134,14 @@ static bool describe(struct mcp_http *h, struct http_message *m, const struct rp
 		return true;
 	m->begins = strcmp(said->method, "initialize") == 0;
 	m->greets = strcmp(said->method, "notifications/initialized") == 0;
-	m->changes = strcmp(said->method, "tools/call") == 0;
 	m->lists = strcmp(said->method, "tools/list") == 0;
 	m->modern = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
 	if (m->modern)
 		head_put_message(&m->names, said, h->tools);
 	if (said->kind == RPC_REQUEST)
 		m->request = (uint64_t)json_integer_value(said->id);
+	m->changes = strcmp(said->method, "tools/call") == 0 &&
+	             (h->is_read_only == NULL || !h->is_read_only(h->arg, m->request));
 	return strcmp(said->method, "notifications/cancelled") != 0 ||
 	       !cancel(h, (uint64_t)json_integer_value(cancelled));
 }
@@ -179,8 +180,7 @@ void mcp_http_say(struct mcp_http *h, int64_t now_ms, const void *lines, size_t 
 
 /* --- Requests of HTTP ---------------------------------------------------------------------- */
 
-/* The rest of an answer whose stream broke. */
-static bool resumes(const struct http_message *m)
+bool message_is_resumable(const struct http_message *m)
 {
 	return message_is_begun(m) && !m->modern && head_is_plain(m->events.last);
 }
@@ -199,13 +199,13 @@ static void put_head(struct mcp_http *h, const struct http_message *m, bool post
 		head_put(&h->head, "Mcp-Session-Id", h->session);
 	if (h->version[0] != '\0')
 		head_put(&h->head, "MCP-Protocol-Version", h->version);
-	if (m != NULL && resumes(m))
+	if (m != NULL && message_is_resumable(m))
 		head_put(&h->head, "Last-Event-ID", m->events.last);
 }
 
 static void ask(struct mcp_http *h, struct http_message *m, struct mcp_http_action *ret)
 {
-	const bool posts = !m->feeds && !resumes(m);
+	const bool posts = !m->feeds && !message_is_resumable(m);
 
 	m->exchange = ++h->exchanges;
 	m->asked_ms = h->now_ms;
@@ -322,6 +322,8 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	}
 	memcpy(h->url, config->url, strlen(config->url));
 	h->kind = config->kind;
+	h->is_read_only = config->is_read_only;
+	h->arg = config->arg;
 	h->exchanges = config->exchanges;
 	h->random.state = config->exchanges;
 	h->now_ms = now_ms;

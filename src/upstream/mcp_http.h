@@ -35,6 +35,10 @@ struct mcp_http_config {
 	const char *url;
 	enum mcp_http_kind kind;
 	uint64_t exchanges; /* the names of its exchanges are those behind this one */
+	/* Returns true if the tools/call with this JSON-RPC ID is read-only, and so may be resent
+	 * after it reached the server. Called from mcp_http_say(). If NULL, no tool call is. */
+	bool (*is_read_only)(void *arg, uint64_t request);
+	void *arg;
 };
 
 enum mcp_http_action_type {

@@ -143,13 +143,26 @@ static int64_t retry_ms(const struct http_message *m)
 	return told_ms < 0 ? RETRY_MS : told_ms < RETRY_MIN_MS ? RETRY_MIN_MS : told_ms;
 }
 
+/* Whether another attempt would send a mutating call again, as opposed to resuming its stream. */
+static bool retry_repeats_mutation(const struct http_message *m)
+{
+	return m->changes && !message_is_resumable(m);
+}
+
+/* Only 307 and 308 ask for the same POST at another URL. 301, 302 and 303 are also sent after a
+ * POST was processed (RFC 9110, 15.4). */
+static bool redirects_request(unsigned code)
+{
+	return code == 307 || code == 308;
+}
+
 /* No answer came, or not all of it. */
 static void take_break(struct mcp_http *h, struct http_message *m, const char *failure, bool sent)
 {
 	char why[MCP_HTTP_WHY_MAX];
 
 	(void)snprintf(why, sizeof why, "%s%s", sent ? "its answer broke off: " : "", failure);
-	if (message_is_begun(m) && !m->modern && !is_given_up(h, m, MCP_HTTP_RESUME_MS)) {
+	if (message_is_resumable(m) && !is_given_up(h, m, MCP_HTTP_RESUME_MS)) {
 		put_off(h, m, retry_ms(m));
 	} else if (sent || m->begins) {
 		message_lose(h, m, why, !sent);
@@ -167,9 +180,8 @@ static void explain(unsigned code, char ret[MCP_HTTP_WHY_MAX])
 	const char *what = code == 401   ? ": it does not take the credentials that its entry has"
 	                   : code == 403 ? ": the credentials that its entry has do not allow this"
 	                   : code == 404 ? ": there is no MCP server at this URL"
-	                   : code / 100 == 3
-	                       ? ": it is at another host now, whose URL belongs into its entry"
-	                       : "";
+	                   : code / 100 == 3 ? ": redirect not followed; configure the final URL"
+	                                     : "";
 
 	(void)snprintf(ret, MCP_HTTP_WHY_MAX, "HTTP %u%s", code, what);
 }
@@ -181,6 +193,30 @@ static bool has_forgotten(const struct mcp_http *h, unsigned code, const char *s
 	       (code == 404 ||
 	        (code == 400 && said != NULL &&
 	         (strcasestr(said, "session") != NULL || strcasestr(said, "initialized") != NULL)));
+}
+
+/* A tool's own error may mention a session too. Only the 404 of the specification and the wording
+ * of the SDKs show that the transport rejected the request before dispatching it. */
+static bool is_session_rejection(unsigned code, const char *message)
+{
+	return code == 404 ||
+	       (message != NULL && (strcasestr(message, "no valid session id") != NULL ||
+	                            strcasestr(message, "invalid or missing session id") != NULL ||
+	                            strcasestr(message, "server not initialized") != NULL));
+}
+
+/* Whether a mutating call may have run although its HTTP status is not 2xx. This includes 503,
+ * which proxies such as Envoy return when the backend connection drops in mid-request. */
+static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
+{
+	const bool is_server_response =
+	    m->code == 500 &&
+	    json_is_string(json_object_get(json_object_get(body, "error"), "message")) &&
+	    (uint64_t)json_integer_value(json_object_get(body, "id")) == m->request;
+
+	if (!m->changes || is_server_response)
+		return false;
+	return message_is_begun(m) || (m->code / 100 != 4 && !redirects_request(m->code));
 }
 
 /* "If the server responds with 400, 404 or 405 ... issue a GET request, expecting that this will
@@ -220,14 +256,20 @@ static void take_refusal(struct mcp_http *h, struct http_message *m)
 
 	explain(m->code, why);
 	if (has_forgotten(h, m->code, said)) {
-		http_end(h, m, "it does not know this session any more");
+		http_end(h, is_session_rejection(m->code, said) ? m : NULL,
+		         "it does not know this session any more");
 	} else if (may_be_old(h, m, json_integer_value(json_object_get(error, "code")))) {
 		(void)snprintf(h->refusal, sizeof h->refusal, "HTTP %u: %.400s", m->code,
 		               said == NULL ? "there is no MCP server at this URL" : said);
 		h->kind = MCP_HTTP_EVENTS;
 		feed_open(h);
-	} else if ((m->code == 429 || m->code == 503) && !is_given_up(h, m, MCP_HTTP_HOLD_MS)) {
+	} else if ((m->code == 429 || m->code == 503) && !retry_repeats_mutation(m) &&
+	           !is_given_up(h, m, MCP_HTTP_HOLD_MS)) {
 		put_off(h, m, AGAIN_MS);
+	} else if (is_outcome_unknown(m, root)) {
+		if (said != NULL)
+			(void)snprintf(why, sizeof why, "HTTP %u: %.400s", m->code, said);
+		message_lose(h, m, why, false);
 	} else if (said != NULL && m->request != 0 && m->code != 401) {
 		take_error(h, m, error);
 	} else {
@@ -306,6 +348,7 @@ void mcp_http_head(struct mcp_http *h, int64_t now_ms, uint64_t exchange,
 	m->code = head->code;
 	m->streams = m->code == 200 && strncasecmp(head->type, events, sizeof events - 1) == 0;
 	m->moved = m->code / 100 == 3 && m->moves < MCP_HTTP_MOVES_MAX &&
+	           (redirects_request(m->code) || !retry_repeats_mutation(m)) &&
 	           url_resolve(h->url, head->location, h->url);
 	h->fed = h->fed || (m->feeds && m->streams);
 	if (m->code == 200) {

@@ -22,7 +22,7 @@ struct http_message {
 	uint64_t request; /* its id, if it is a request; 0: it is none */
 	bool begins;      /* initialize, ... */
 	bool greets;      /* ... and what has to follow it: all others wait for these */
-	bool changes;     /* it may: a call of a tool */
+	bool changes;     /* a mutating tool call */
 	bool lists;       /* tools/list */
 	bool modern;      /* 2026-07-28: it belongs to no session, and ends with its exchange */
 	struct buf names; /* ... and says this in its head */
@@ -60,6 +60,8 @@ struct mcp_http {
 	char session[EVENT_LAST_MAX];  /* "": none */
 	char version[EVENT_LAST_MAX];  /* of the protocol; "": not agreed on yet */
 	uint64_t exchanges;            /* name of the last one */
+	bool (*is_read_only)(void *arg, uint64_t request); /* see mcp_http_config */
+	void *arg;
 	struct prng random;
 	int64_t now_ms;
 	struct queue messages;
@@ -82,6 +84,8 @@ static inline bool message_is_begun(const struct http_message *m)
 {
 	return m->events.last[0] != '\0';
 }
+/* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
+bool message_is_resumable(const struct http_message *m);
 /* Its exchange, too, if there is one. */
 void message_free(struct mcp_http *h, struct http_message *m);
 /* Begin a stream for what the server says by itself. */

@@ -224,6 +224,13 @@ static void on_ended(void *arg, const char *why, uint64_t undone)
 	instance_turn(r);
 }
 
+static bool is_read_only_request(void *arg, uint64_t request)
+{
+	const struct work *w = instance_find_work(arg, request);
+
+	return w != NULL && w->call->offer->read_only;
+}
+
 static const char *is_too_soon(const struct instance *r, int64_t now_ms)
 {
 	if (r->server->common && now_ms - r->server->all->lived_ms >= CHILD_GUARD_PATIENCE_MS)
@@ -237,8 +244,12 @@ bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX])
 {
 	struct server *s = r->server;
 	const int64_t now_ms = servers_now_ms(s->all);
-	const struct transport_ops ops = {
-	    .arg = r, .said = on_said, .noted = on_line, .lost = on_lost, .ended = on_ended};
+	const struct transport_ops ops = {.arg = r,
+	                                  .said = on_said,
+	                                  .noted = on_line,
+	                                  .lost = on_lost,
+	                                  .ended = on_ended,
+	                                  .is_read_only = is_read_only_request};
 	const struct mcp_client_config client = {
 	    .asks = !s->shared, .roots = s->forward_roots, .patience_ms = s->time_ms};
 	const char *before = is_too_soon(r, now_ms);

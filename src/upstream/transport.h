@@ -25,6 +25,9 @@ struct transport_ops {
 	/* It is over, and is not to be left any more. undone: a request that the server certainly
 	 * did not begin; 0: none. */
 	void (*ended)(void *arg, const char *why, uint64_t undone);
+	/* Returns true if the call with this JSON-RPC ID is known to be read-only. Unlike the other
+	 * callbacks, it must not close the transport. */
+	bool (*is_read_only)(void *arg, uint64_t request);
 };
 
 struct transport_type {

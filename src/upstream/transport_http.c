@@ -217,6 +217,8 @@ enum status transport_open_http(struct server *s, const struct transport_ops *op
 		const struct mcp_http_config config = {
 		    .url = s->url,
 		    .kind = s->kind,
+		    .is_read_only = ops->is_read_only,
+		    .arg = ops->arg,
 		    .exchanges = http_pool_enter(s->all->pool, &r->user, &user)};
 
 		*r = (struct remote){.transport = {&type},

@@ -230,7 +230,7 @@ TEST(a_server_that_is_away_for_a_moment_keeps_its_session)
 	(void)say(&s, CALL("2") "\n");
 	assert_string_equal(breaks(&s, 4, false), "");
 	assert_non_null(strstr(wait_ms(&s, 100), "5: POST"));
-	assert_string_equal(answer(&s, 5, 503, ""), "");
+	assert_string_equal(breaks(&s, 5, false), "");
 	assert_non_null(strstr(wait_ms(&s, 200), "6: POST"));
 	assert_string_equal(answer(&s, 6, 200, RESULT("2")), "< says " RESULT("2") "\n");
 	/* For longer: it is gone, and what it was asked was not done. */
@@ -239,6 +239,23 @@ TEST(a_server_that_is_away_for_a_moment_keeps_its_session)
 	assert_non_null(strstr(wait_ms(&s, MCP_HTTP_HOLD_MS), "8: POST"));
 	assert_string_equal(breaks(&s, 8, false), "< ends 3 no connection\n");
 	assert_string_equal(say(&s, CALL("4") "\n"), "");
+	end(&s);
+}
+
+TEST(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call)
+{
+	struct scene s;
+
+	begin_ready(&s);
+	(void)say(&s, CALL("2") "\n");
+	assert_string_equal(answer(&s, 4, 503, ""), "< loses 2 HTTP 503\n");
+	(void)say(&s, CALL("3") "\n");
+	head(&s, 5, 200, EVENTS, "");
+	body(&s, 5, "id: a\ndata:\n\n");
+	(void)breaks(&s, 5, true);
+	assert_non_null(strstr(wait_ms(&s, 1000), "6: GET"));
+	assert_string_equal(answer(&s, 6, 503, ""), "");
+	assert_non_null(strstr(wait_ms(&s, 1000), "7: GET"));
 	end(&s);
 }
 
@@ -299,8 +316,7 @@ TEST(it_may_move_but_never_to_another_host)
 	} moves[] = {
 	    {"/mcp/", "2: POST http://a/mcp/\n" HELLO "\n"},
 	    {"http://a/b", "2: POST http://a/b\n" HELLO "\n"},
-	    {"http://b/mcp", "< ends 1 HTTP 307: it is at another host now, whose URL belongs into "
-	                     "its entry\n"},
+	    {"http://b/mcp", "< ends 1 HTTP 307: redirect not followed; configure the final URL\n"},
 	};
 
 	for (size_t i = 0; i < sizeof moves / sizeof moves[0]; i++) {
@@ -454,6 +470,7 @@ int main(void)
 	    cmocka_unit_test(the_rest_of_a_broken_answer_is_asked_for),
 	    cmocka_unit_test(a_broken_answer_without_places_is_lost),
 	    cmocka_unit_test(a_server_that_is_away_for_a_moment_keeps_its_session),
+	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
 	    cmocka_unit_test(a_lost_session_is_the_end_however_it_is_told),
 	    cmocka_unit_test(refusals_say_why),
 	    cmocka_unit_test(it_may_move_but_never_to_another_host),
