@@ -36,6 +36,7 @@ enum {
 	/* A call that may have begun is asked again only while the cluster must know it: records go
 	 * five minutes after their end, or when a session has 192. */
 	BRIDGE_CALLS_SINCE = 128,
+	BRIDGE_RESEND_MS = 240000, /* counted from when the client made the call */
 };
 
 struct bridge_config {

@@ -169,7 +169,9 @@ static void take_refusal(struct bridge *b, struct operation *op)
 		operation_broke(b, op);
 		break;
 	case 429:
-	case 503: /* nothing was done */
+	case 503:
+		/* A proxy, or a node that is fenced in mid-call, returns 503 after dispatch. */
+		op->begun = op->begun || op->code == 503;
 		node_failed(b, op->node, NULL);
 		operation_broke(b, op);
 		break;

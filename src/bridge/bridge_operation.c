@@ -22,7 +22,7 @@ struct operation *operation_new(struct bridge *b, enum operation_kind kind, cons
 
 	assert(op != NULL);
 	op->kind = kind;
-	op->due_ms = op->served_ms = b->now_ms;
+	op->created_ms = op->due_ms = op->served_ms = b->now_ms;
 	buf_init(&op->text, SIZE_MAX);
 	buf_init(&op->headers, SIZE_MAX);
 	buf_init(&op->answer, EVENT_DATA_MAX);
@@ -136,11 +136,18 @@ void operation_give_up(struct bridge *b, struct operation *op)
 
 /* --- Again ------------------------------------------------------------------------------------ */
 
+static bool resumes(const struct operation *op)
+{
+	return op->events.last[0] != '\0' && !op->modern && head_is_plain(op->events.last);
+}
+
 /* Does the cluster recognise this request when it comes again? */
 static bool is_known(const struct bridge *b, const struct operation *op)
 {
-	if (op->forgotten ||
-	    (op->events.last[0] == '\0' && b->requests - op->number >= BRIDGE_CALLS_SINCE))
+	const bool record_may_be_gone = b->requests - op->number >= BRIDGE_CALLS_SINCE ||
+	                                b->now_ms - op->created_ms >= BRIDGE_RESEND_MS;
+
+	if (op->forgotten || (record_may_be_gone && !resumes(op)))
 		return false;
 	return op->modern || (b->session.state == SESSION_OPEN && op->session == b->session.number);
 }
@@ -183,11 +190,6 @@ bool operation_is_due(const struct bridge *b, const struct operation *op)
 
 	return op->exchange == 0 && !op->waits && op->due_ms <= b->now_ms &&
 	       !(in_session && b->session.state == SESSION_OPENING);
-}
-
-static bool resumes(const struct operation *op)
-{
-	return op->events.last[0] != '\0' && !op->modern && head_is_plain(op->events.last);
 }
 
 static void put_session(struct bridge *b, const struct operation *op)

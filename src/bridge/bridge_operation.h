@@ -63,7 +63,8 @@ struct operation {
 	uint64_t session; /* number of the one that it was asked in */
 	uint64_t number;  /* among all requests */
 	unsigned tries;
-	int64_t due_ms;    /* of the next one */
+	int64_t due_ms; /* of the next one */
+	int64_t created_ms;
 	int64_t served_ms; /* when a node had it last */
 };
 

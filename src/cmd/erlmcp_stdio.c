@@ -40,7 +40,8 @@ static int64_t now_us(void *arg)
 	struct timespec now;
 
 	(void)arg;
-	(void)clock_gettime(CLOCK_MONOTONIC, &now);
+	/* Includes suspend: the cluster expires request records while a laptop sleeps. */
+	(void)clock_gettime(CLOCK_BOOTTIME, &now);
 	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 

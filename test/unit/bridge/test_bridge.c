@@ -89,6 +89,19 @@ TEST(what_the_cluster_may_have_forgotten_is_not_done_twice)
 	end(&s);
 }
 
+TEST(mutating_call_is_not_resent_after_its_record_may_have_expired)
+{
+	struct scene s;
+
+	(void)open_session(&s);
+	say(&s, CALL("7", "t"));
+	(void)done(&s);
+	s.now_ms += BRIDGE_RESEND_MS;
+	broke(&s, s.asked, true);
+	assert_non_null(strstr(done(&s), "Outcome unknown"));
+	end(&s);
+}
+
 TEST(a_lost_session_begins_anew_with_all_that_was_set)
 {
 	static const char level[] = "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"logging/setLevel\","
@@ -250,6 +263,7 @@ int main(void)
 	    cmocka_unit_test(the_rest_of_an_answer_is_read_at_another_node),
 	    cmocka_unit_test(a_call_that_may_have_begun_is_asked_again_under_its_name),
 	    cmocka_unit_test(what_the_cluster_may_have_forgotten_is_not_done_twice),
+	    cmocka_unit_test(mutating_call_is_not_resent_after_its_record_may_have_expired),
 	    cmocka_unit_test(a_lost_session_begins_anew_with_all_that_was_set),
 	    cmocka_unit_test(a_stream_that_was_away_says_that_lists_may_have_changed),
 	    cmocka_unit_test(headers_say_what_the_body_does),
