@@ -75,7 +75,7 @@ static void on_not_begun(struct exchange *x, const char *why);
 /* A record that may be there or not is no work that may be done or not. */
 static const char *why_not(enum status st)
 {
-	return st == ST_UNKNOWN ? "this was not done: no majority could keep the request"
+	return st == ST_UNKNOWN ? "this attempt was not executed: no quorum confirmed it"
 	                        : status_text(st);
 }
 

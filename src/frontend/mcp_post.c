@@ -460,15 +460,25 @@ static const char name_header[] = "idempotency-key";
 
 /* A client who names each of its requests may send one again at any time, and gets the answer of
  * the first (draft-ietf-httpapi-idempotency-key-header). As part of the message the name goes into
- * its digest. Messages in one array have none: it would be the name of all. False: it is no text.
+ * its digest. Each message of a batch gets the key; their IDs keep the digests distinct. Returns
+ * false if the key is not UTF-8.
  */
 static bool take_name(const struct http_head *head, json_t *root)
 {
 	const struct http_text *name = http_header(head, name_header);
+	json_t *key = name == NULL ? NULL : json_stringn(name->at, name->len);
+	const size_t count = json_is_array(root) ? json_array_size(root) : 1;
+	bool ok = name == NULL || key != NULL;
 
-	(void)json_object_del(root, name_header);
-	return name == NULL || json_is_array(root) ||
-	       json_object_set_new(root, name_header, json_stringn(name->at, name->len)) == 0;
+	for (size_t i = 0; ok && i < count; i++) {
+		json_t *message = json_is_array(root) ? json_array_get(root, i) : root;
+
+		(void)json_object_del(message, name_header);
+		if (key != NULL && json_is_object(message))
+			ok = json_object_set(message, name_header, key) == 0;
+	}
+	json_decref(key);
+	return ok;
 }
 
 /* For its session, which is read first. */
@@ -492,7 +502,7 @@ static void take(struct mcp *m, uint64_t connection, const struct http_head *hea
 	p->session = *session;
 	p->asked_us = frontend_now_us(m->frontend);
 	p->old = old_session(head, &p->session);
-	p->named = json_object_get(root, name_header) != NULL;
+	p->named = http_header(head, name_header) != NULL;
 	(void)snprintf(p->principal, sizeof p->principal, "%s", principal);
 	p->client.gone = on_gone;
 	p->ask.told = on_session;

@@ -33,7 +33,7 @@ void mcp_unable(struct mcp *m, uint64_t connection, const json_t *id, enum statu
 {
 	char why[160];
 
-	(void)snprintf(why, sizeof why, "%s; nothing was done: ask another node, or again",
+	(void)snprintf(why, sizeof why, "%s; this attempt was not executed: try another node",
 	               status_text(st));
 	mcp_refuse(m, connection, 503, id, RPC_REFUSED, why);
 }
