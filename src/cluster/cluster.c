@@ -530,6 +530,23 @@ enum cluster_state cluster_state(const struct cluster *c)
 	return c->state;
 }
 
+int64_t cluster_election_possible_us(const struct cluster *c, const struct raft_view *raft)
+{
+	const int64_t abstention_us = (int64_t)c->identity.promise_max_ms * 1000;
+	const int64_t limit_us = c->state_since_us + abstention_us;
+	int64_t possible_us = c->state_since_us;
+
+	/* Both ends of a link started before the link was established. */
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *m = &c->members[i];
+
+		if (!is_self(c, m) && view_in_sight(c, m) && view_is_voter(c, raft, m) &&
+		    m->linked_us + abstention_us > possible_us)
+			possible_us = m->linked_us + abstention_us;
+	}
+	return possible_us < limit_us ? possible_us : limit_us;
+}
+
 int64_t cluster_state_since_us(const struct cluster *c)
 {
 	return c->state_since_us;

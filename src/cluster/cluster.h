@@ -270,6 +270,11 @@ bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft);
  * restart and the longest of them may still run (architecture, "a restarted voter"). */
 bool cluster_votes_muted(const struct cluster *c, int64_t now_us);
 
+/* For a fenced node: the monotonic time, in microseconds, from which an election can be expected to
+ * succeed. That is when the node was fenced, or up to one maximum promise later if it or a
+ * reachable voter may still be abstaining after a restart (see cluster_votes_muted()). */
+int64_t cluster_election_possible_us(const struct cluster *c, const struct raft_view *raft);
+
 /* What an operator orders about the members. */
 enum order_type {
 	ORDER_PLAN,     /* change the members: kind, subject, other */

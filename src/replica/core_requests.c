@@ -133,7 +133,8 @@ bool core_refuses(const struct core *c, enum status *ret_why)
 		 * does not reach. */
 		*ret_why = c->disk_hangs ? ST_BEHIND : ST_FENCED; /* it cannot note a new term */
 		return cluster_in_minority(c->cluster, &c->view) ||
-		       c->ops.now_us(c->ops.arg) - cluster_state_since_us(c->cluster) >
+		       c->ops.now_us(c->ops.arg) -
+		               cluster_election_possible_us(c->cluster, &c->view) >
 		           ELECTION_PATIENCE * failure_detector_election_us(&c->failure_detector);
 	case CLUSTER_FORMING:
 		*ret_why = ST_NO_LEADER;
