@@ -288,6 +288,11 @@ bool http_server_is_local(const struct http_server *s, uint64_t connection)
 	return true; /* all come through a balancer on the node's host */
 }
 
+void http_server_close_idle(struct http_server *s)
+{
+	(void)s; /* a simulated connection carries one request and is never idle */
+}
+
 void http_server_counts(const struct http_server *s, struct http_server_counts *ret)
 {
 	(void)s;

@@ -59,9 +59,15 @@ static void on_drained(void *arg, uint64_t connection)
 		c->drained(c);
 }
 
+static bool is_refusing(const struct frontend *f)
+{
+	return atomic_load_explicit(&f->refusing, memory_order_relaxed);
+}
+
 static void complete(struct frontend *f, struct http_answer *a)
 {
 	a->wall_s = f->ops.wall_ms(f->ops.arg) / 1000;
+	a->close = a->close || a->code == 503 || is_refusing(f);
 	metrics_http(f->counts.codes, a->code);
 }
 
@@ -130,6 +136,10 @@ static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
 
+	/* On every tick, because a stream that began earlier leaves an idle connection when it
+	 * ends. */
+	if (is_refusing(f))
+		http_server_close_idle(f->http);
 	http_server_counts(f->http, &f->counts.http);
 	if (!frontend_is_loading(f) && memcmp(&f->counts, &f->told, sizeof f->counts) != 0)
 		asks_send_counts(f, 0, FRONTEND_PAGE_COUNTS);
@@ -253,6 +263,12 @@ void frontend_turned(struct frontend *f, int64_t due_us)
 		return;
 	atomic_store_explicit(&f->due_us, due_us > 0 ? due_us : 1, memory_order_relaxed);
 	port_turn(f->port, f->ops.now_us(f->ops.arg));
+}
+
+void frontend_set_refusing(struct frontend *f, bool refusing)
+{
+	if (f != NULL)
+		atomic_store_explicit(&f->refusing, refusing, memory_order_relaxed);
 }
 
 void frontend_close(struct frontend *f)

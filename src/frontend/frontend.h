@@ -59,6 +59,10 @@ CHECKED enum status frontend_open(struct uv_loop_s *loop, const struct frontend_
 /* These work on NULL: there is no such port. */
 /* The node's loop turned, and has to do so again by then. */
 void frontend_turned(struct frontend *f, int64_t due_us);
+/* Report whether the node rejects client requests, as it does when fenced. While it does, HTTP
+ * connections are not kept alive, so that a load balancer that picks a node per connection can move
+ * the clients. Call it on the node's loop. */
+void frontend_set_refusing(struct frontend *f, bool refusing);
 /* Hang up, and wait for the thread. Nobody hears any more what it asked. */
 void frontend_close(struct frontend *f);
 void frontend_free(struct frontend *f); /* after core_close() */

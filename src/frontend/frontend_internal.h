@@ -26,6 +26,7 @@ struct frontend {
 	bool over;                  /* ... there is no thread any more */
 	_Atomic(size_t) told_bytes; /* of replies that the thread has not taken yet */
 	_Atomic(int64_t) due_us;    /* when that loop has to turn; 0: it is loading */
+	_Atomic(bool) refusing;     /* see frontend_set_refusing() */
 	struct http_server *http;   /* in the thread, as all that follows */
 	struct state *state;        /* its writes leave as messages */
 	struct queue asks[BUCKETS]; /* by ticket */

@@ -20,6 +20,7 @@ struct http_answer {
 	const void *body;                /* borrowed; of a stream: its first piece */
 	size_t len;                      /* of the body */
 	int64_t wall_s;                  /* seconds since 1970, for Date; 0: not told */
+	bool close; /* send "Connection: close", and close after this response */
 };
 
 /* Whether each field stays within its line: its value may have come from anybody. */

@@ -298,6 +298,11 @@ bool http_conn_is_ready(const struct http_conn *c)
 	}
 }
 
+bool http_conn_is_idle(const struct http_conn *c)
+{
+	return c->state == HTTP_CONN_HEAD && c->keep_alive && c->in.len == 0 && left(c) == 0;
+}
+
 /* An answer whose fields would break out of their lines is not given. */
 static bool is_refused(struct http_conn *c, int64_t now_us, const struct http_answer *answer)
 {
@@ -319,6 +324,7 @@ void http_conn_answer(struct http_conn *c, int64_t now_us, const struct http_ans
 	/* A body that nobody wanted would be taken for the next request. */
 	if (c->state == HTTP_CONN_DECIDE && (h->chunked || h->length > 0))
 		c->keep_alive = false;
+	c->keep_alive = c->keep_alive && !answer->close;
 	begin_out(c, now_us);
 	http_answer_put(&c->out, answer, h->verb == VERB_HEAD, c->keep_alive);
 	answered(c, now_us);
@@ -331,6 +337,7 @@ void http_conn_begin(struct http_conn *c, int64_t now_us, const struct http_answ
 		return;
 	c->bare = c->request->head.verb == VERB_HEAD;
 	c->in_chunks = !c->request->head.old;
+	c->keep_alive = c->keep_alive && !head->close;
 	begin_out(c, now_us);
 	http_stream_put(&c->out, head, c->in_chunks, c->keep_alive);
 	conn_move(c, HTTP_CONN_STREAM, now_us);

@@ -75,10 +75,10 @@ struct http_conn {
 	size_t body_known;            /* of it, when since_us was set */
 	struct http_request *request; /* from DECIDE until it is answered, else NULL */
 	struct http_chunked chunked;
-	struct buf out; /* to be sent */
-	size_t taken;   /* of out, was sent */
-	bool ended;     /* the peer sends no more */
-	bool keep_alive;
+	struct buf out;   /* to be sent */
+	size_t taken;     /* of out, was sent */
+	bool ended;       /* the peer sends no more */
+	bool keep_alive;  /* of the latest request; false before the first */
 	bool is_long;     /* the request's answer */
 	bool bare;        /* STREAM: only its head is wanted */
 	bool in_chunks;   /* STREAM */
@@ -104,6 +104,10 @@ enum http_conn_state http_conn_next(struct http_conn *c, int64_t now_us);
 bool http_conn_is_awaited(const struct http_conn *c);
 /* Whether http_conn_next() would go on. */
 bool http_conn_is_ready(const struct http_conn *c);
+
+/* Whether the connection is being kept alive between requests, with nothing left to read or send.
+ * False for a new connection, whose first request is presumably on its way. */
+bool http_conn_is_idle(const struct http_conn *c);
 
 /* Take its body. */
 void http_conn_accept(struct http_conn *c, int64_t now_us, const struct http_terms *terms);

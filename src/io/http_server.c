@@ -542,6 +542,19 @@ void http_server_leave(struct http_server *s)
 	s->listener = NULL;
 }
 
+void http_server_close_idle(struct http_server *s)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &s->due[HTTP_WAIT_REQUEST]) {
+		struct peer *p = CONTAINER_OF(pos, struct peer, due);
+
+		if (http_conn_is_idle(&p->conn))
+			peer_close(p);
+	}
+}
+
 void http_server_counts(const struct http_server *s, struct http_server_counts *ret)
 {
 	*ret = (struct http_server_counts){.connections = places_taken(s->places),

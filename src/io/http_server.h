@@ -74,6 +74,10 @@ CHECKED enum status http_server_share(const struct http_server *of, struct uv_lo
 /* Take no new connections: they wait for whoever else listens. */
 void http_server_leave(struct http_server *s);
 
+/* Close the keep-alive connections that are between requests (RFC 9112, 9.5). Call it on the
+ * server's loop, but not from one of its callbacks. */
+void http_server_close_idle(struct http_server *s);
+
 /* These borrow, and have no effect when the connection is gone. */
 
 /* Answer a connection's request. */

@@ -359,6 +359,7 @@ static void on_turn(void *arg)
 {
 	struct node *n = arg;
 	const int64_t began_us = node_now_us(NULL);
+	enum status why;
 
 	data_watch_turn(n, began_us);
 	(void)core_run(n->core);
@@ -369,6 +370,7 @@ static void on_turn(void *arg)
 		clients_flush(n->clients);
 	node_metrics_turn(n, began_us);
 	node_record_peers(n, began_us);
+	frontend_set_refusing(n->frontend, core_refuses(n->core, &why));
 	frontend_turned(n->frontend, n->metrics.due_us);
 }
 

@@ -28,7 +28,7 @@ static void take_out(struct http_conn *c, int64_t now_us)
 /* Paths with an even length are refused at once, POST is answered in pieces. */
 static void answer_all(struct http_conn *c, int64_t now_us)
 {
-	static const struct http_answer answer = {200, "text/plain", NULL, "yes\n", 4, 0};
+	static const struct http_answer answer = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	static const struct http_terms terms = {BODY_MAX, false};
 	enum http_conn_state state;
 

@@ -93,7 +93,7 @@ static inline const struct http_request *next_request(struct scene *s)
 
 static inline void answer(struct scene *s)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	const struct http_request *q;
 
 	while ((q = next_request(s)) != NULL) {

@@ -4,7 +4,7 @@
 static void begin(struct scene *s, const char *request)
 {
 	static const struct http_field fields[] = {{"Mcp-Session-Id", "7"}, {NULL, NULL}};
-	const struct http_answer head = {200, NULL, fields, ": hi\n", 5, 0};
+	const struct http_answer head = {200, NULL, fields, ": hi\n", 5, 0, false};
 
 	s->hold = true;
 	send_text(s, request);
@@ -119,7 +119,7 @@ TEST(nobody_writes_more_of_an_answer_than_the_value_of_a_field)
 	};
 
 	for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
-		const struct http_answer a = {200, "text/plain", fields[i], "yes\n", 4, 0};
+		const struct http_answer a = {200, "text/plain", fields[i], "yes\n", 4, 0, false};
 		struct scene s;
 
 		scene_open(&s);
@@ -148,7 +148,8 @@ TEST(who_has_nothing_to_do_holds_no_memory)
 	send_text(&s, "POST /p HTTP/1.1\r\n" HOST "Content-Length: 1048576\r\n\r\n");
 	send_bytes(&s, body, sizeof body, HTTP_READ_MAX);
 	assert_true(http_conn_held(&s.c) >= sizeof body);
-	http_conn_answer(&s.c, 0, &(struct http_answer){200, "text/plain", NULL, body, 99, 0});
+	http_conn_answer(&s.c, 0,
+	                 &(struct http_answer){200, "text/plain", NULL, body, 99, 0, false});
 	http_conn_sent(&s.c, 0, out_len(&s));
 	assert_int_equal(http_conn_held(&s.c), 0);
 	assert_null(s.c.request);

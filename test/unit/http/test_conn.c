@@ -53,7 +53,7 @@ TEST(what_is_sent_gets_the_same_answers_in_whatever_pieces_it_comes)
 TEST(head_has_no_body_but_tells_its_length)
 {
 	static const struct http_field fields[] = {{"X", "y"}, {NULL, NULL}};
-	const struct http_answer a = {200, "text/plain", fields, "yes\n", 4, 784111777};
+	const struct http_answer a = {200, "text/plain", fields, "yes\n", 4, 784111777, false};
 	struct scene s;
 
 	scene_open(&s);
@@ -81,7 +81,8 @@ TEST(dates_are_right_over_leap_years)
 	};
 
 	for (size_t i = 0; i < sizeof dates / sizeof dates[0]; i++) {
-		const struct http_answer a = {200, "text/plain", NULL, "", 0, dates[i].wall_s};
+		const struct http_answer a = {200, "text/plain",    NULL, "",
+		                              0,   dates[i].wall_s, false};
 		struct buf b;
 
 		buf_init(&b, 4096);
@@ -156,7 +157,7 @@ TEST(an_idle_connection_is_closed_without_a_word)
 
 TEST(a_peer_that_takes_nothing_is_closed)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	struct scene s;
 
 	scene_open(&s);
@@ -206,7 +207,7 @@ TEST(an_end_in_the_middle_of_a_request_closes_and_after_it_lets_the_answer_out)
 
 TEST(who_ends_its_side_while_it_is_served_has_left)
 {
-	const struct http_answer head = {200, NULL, NULL, NULL, 0, 0};
+	const struct http_answer head = {200, NULL, NULL, NULL, 0, 0, false};
 	struct scene s;
 
 	for (unsigned begun = 0; begun < 2; begun++) {
@@ -225,7 +226,7 @@ TEST(who_ends_its_side_while_it_is_served_has_left)
 
 TEST(who_only_has_no_more_to_say_gets_a_short_answer)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	struct scene s;
 
 	scene_open(&s);
@@ -264,7 +265,7 @@ TEST(a_body_that_grows_beyond_its_limit_is_refused)
 
 TEST(who_does_not_take_answers_gets_no_more_of_them_made)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	struct scene s;
 	size_t sent = 0;
 
@@ -289,7 +290,7 @@ TEST(who_does_not_take_answers_gets_no_more_of_them_made)
 TEST(a_body_is_refused_before_it_is_sent)
 {
 	static const struct http_field who[] = {{"WWW-Authenticate", "Bearer"}, {NULL, NULL}};
-	const struct http_answer no = {401, NULL, who, NULL, 0, 0};
+	const struct http_answer no = {401, NULL, who, NULL, 0, 0, false};
 	struct scene s;
 
 	scene_open(&s);
@@ -315,7 +316,7 @@ TEST(a_body_is_refused_before_it_is_sent)
 /* As above, but there is no body that could be in the way. */
 TEST(a_connection_outlives_the_refusal_of_a_request_without_a_body)
 {
-	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0};
+	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0, false};
 	struct scene s;
 
 	scene_open(&s);
@@ -330,7 +331,7 @@ TEST(a_connection_outlives_the_refusal_of_a_request_without_a_body)
 
 TEST(answers_without_a_body_tell_no_length)
 {
-	const struct http_answer a = {204, NULL, NULL, NULL, 0, 0};
+	const struct http_answer a = {204, NULL, NULL, NULL, 0, 0, false};
 	struct buf b;
 
 	buf_init(&b, 4096);
@@ -342,7 +343,7 @@ TEST(answers_without_a_body_tell_no_length)
 
 TEST(a_request_is_not_slow_while_the_answer_before_it_is_taken_slowly)
 {
-	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	struct scene s;
 
 	scene_open(&s);

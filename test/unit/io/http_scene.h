@@ -50,7 +50,7 @@ static inline int64_t now_us(void *arg)
 static inline void on_head(void *arg, uint64_t connection, const struct http_head *head,
                            struct http_terms *ret)
 {
-	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0};
+	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0, false};
 	struct scene *s = arg;
 
 	ret->body_max = 9;
@@ -61,8 +61,8 @@ static inline void on_head(void *arg, uint64_t connection, const struct http_hea
 
 static inline void on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0};
-	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0};
+	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
 	struct scene *s = arg;
 
 	s->now_us += COST_US;

@@ -49,7 +49,7 @@ static void check(const struct server *s, uint64_t connection)
 {
 	const char *text = s->unready ? "not ready: no_majority\n" : "ready: ok\n";
 	const struct http_answer a = {
-	    s->unready ? 503 : 200, "text/plain", NULL, text, strlen(text), 0};
+	    s->unready ? 503 : 200, "text/plain", NULL, text, strlen(text), 0, false};
 
 	http_server_answer(s->http, connection, &a);
 }
@@ -70,9 +70,9 @@ static void write_much(void *arg, uint64_t connection)
 
 static void server_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0};
-	const struct http_answer no = {503, "text/plain", NULL, "no\n", 3, 0};
-	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0};
+	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_answer no = {503, "text/plain", NULL, "no\n", 3, 0, false};
+	const struct http_answer stream = {200, NULL, NULL, ": hi\n", 5, 0, false};
 	struct server *s = arg;
 
 	if (http_text_is(&request->head.path, "/readyz")) {

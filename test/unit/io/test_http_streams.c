@@ -70,7 +70,7 @@ TEST(the_owner_hears_at_once_that_a_client_is_gone)
 
 TEST(nobody_is_gone_who_had_his_answer)
 {
-	const struct http_answer yes = {202, NULL, NULL, NULL, 0, 0};
+	const struct http_answer yes = {202, NULL, NULL, NULL, 0, 0, false};
 	struct scene s;
 	int fd[2];
 
@@ -252,7 +252,7 @@ TEST(together_they_hold_no_more_than_there_is_memory_for)
 
 TEST(who_was_answered_hears_it_though_the_server_ends)
 {
-	const struct http_answer yes = {200, NULL, NULL, "done\n", 5, 0};
+	const struct http_answer yes = {200, NULL, NULL, "done\n", 5, 0, false};
 	struct scene s;
 	int fd;
 

@@ -67,7 +67,7 @@ static void on_head(void *arg, uint64_t connection, const struct http_head *head
 
 static void on_http(void *arg, uint64_t connection, const struct http_request *request)
 {
-	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0};
+	const struct http_answer yes = {200, "text/plain", NULL, "yes\n", 4, 0, false};
 	struct scene *s = arg;
 
 	(void)request;
