@@ -1,9 +1,14 @@
 """The balancers of deploy/balancers, the real ones, while nodes die under official clients: kills.py, in short."""
 
+import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import tap
+from balancers import balanced
 from kills import run
+from mcp import Tools
+from test_mcp import WRITE, answer
 
 KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
@@ -23,6 +28,35 @@ def test_haproxy():
 def test_nginx():
     """behind nginx neither"""
     dies_behind("nginx")
+
+
+def call_without_session(url, tool, **arguments):
+    request = json.loads(WRITE)
+    request["params"].update(name=tool, arguments=arguments)
+    return answer("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", f"Mcp-Name: {tool}",
+                  "-d", json.dumps(request), url)
+
+
+def test_leader_dies_while_a_restarted_voter_abstains():
+    """a call waits for an election that is delayed because a voter has just restarted"""
+    with Tools() as lab, balanced(lab, "nginx") as url:
+        leader = lab.leader()
+        lab.others(leader)[0].restart()
+        lab.wait_all_see_all()
+        leader.kill9()
+        status, body = call_without_session(url, "write", line="once", steps=0)
+        assert status == "200" and lab.written() == ["once"], (status, body)
+
+
+def test_call_outlasts_a_rolling_restart():
+    """nginx returns to a restarted node when a read-only call has lost all three in turn"""
+    with Tools() as lab, balanced(lab, "nginx") as url, ThreadPoolExecutor() as pool:
+        call = pool.submit(call_without_session, url, "slow", steps=12)
+        for _ in lab.nodes:
+            lab.worker().restart()
+            lab.wait_all_see_all()
+        status, body = call.result()
+        assert status == "200" and "done" in body, (status, body)
 
 
 if __name__ == "__main__":
