@@ -34,6 +34,7 @@ lab_tests = [
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],
   ['operators', 'gateway', parallel],
+  ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],
 
   ['balancers', 'load', serial],

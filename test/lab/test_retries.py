@@ -1,0 +1,150 @@
+"""Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/mcp.md."""
+
+import collections
+import json
+import socket
+
+from balancer import Balancer
+from conversation import Conversation
+from lab import wait_until
+from mcp import PORT, Client, Tools
+from test_gateway import ERLMCP, Gateway
+from test_mcp import WRITE
+from test_mcp_failures import ask, begin
+from web import Handler, Web
+
+import tap
+
+UNKNOWN = "Outcome unknown"
+WRITE_HEADERS = ("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write")
+
+
+class FaultyHandler(Handler):
+    """Fails the first delivery of each call in the way that its `fault` argument names."""
+
+    def call(self, message):
+        fault = message["params"]["arguments"]["fault"]
+        key = message["params"]["name"], fault
+        self.server.deliveries[key] += 1
+        if self.server.deliveries[key] > 1:
+            self.answer(message, {"content": [{"type": "text", "text": "resent"}]})
+        elif fault == "disconnect":
+            self.close_connection = True
+        elif fault == "crash":
+            self.server.shutdown()
+            self.server.socket.close()
+            for connection in self.server.connections:
+                if connection.fileno() >= 0:
+                    connection.shutdown(socket.SHUT_RDWR)
+        elif fault == "unusable event ID":
+            self.tell(200, "id: é\nretry: 50\ndata:\n\n".encode(), **{"Content-Type": "text/event-stream"})
+        elif fault == "503 and session loss":
+            self.server.sessions.clear()
+            self.tell(503)
+        else:
+            status, _, text = fault.partition(" ")
+            self.tell(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
+
+
+def faulty_server():
+    web = Web()
+    web.RequestHandlerClass = FaultyHandler
+    web.deliveries = collections.Counter()
+    return web
+
+
+def test_upstream_failures():
+    """a mutating call is resent to an HTTP upstream only if the upstream did not run it"""
+    ambiguous = ("500", "502", "503", "503 backend reset", "504", "301", "302", "303", "disconnect",
+                 "unusable event ID", "400 the browser session crashed")
+    rejected = ("307", "308", "401", "404", "400 Bad Request: No valid session ID provided")
+    cases = [*(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
+             *(("remember", fault, 2, "resent") for fault in rejected),
+             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect")),
+             ("remember", "429", 1, "HTTP 429"), ("remember", "crash", 1, UNKNOWN)]
+    wrong = []
+    with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
+        for tool, fault, deliveries, expected in cases:
+            client = lab.talk()
+            text = client.call(tool, fault=fault)
+            client.close()
+            if web.deliveries[tool, fault] != deliveries or expected not in text:
+                wrong.append(f"{tool}, {fault}: {web.deliveries[tool, fault]} deliveries: {text}")
+        assert not wrong, "\n".join(wrong)
+
+
+def test_bridge_after_503():
+    """after a 503 the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
+    with faulty_server() as web:
+        client = Conversation(ERLMCP, "stdio", "--connect", web.url)
+        text = client.call("remember", fault="503 and session loss")
+        client.close()
+        assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
+
+
+def test_resent_batch():
+    """a batch that a proxy resends with the same Idempotency-Key runs once"""
+    batch = [{"jsonrpc": "2.0", "id": line, "method": "tools/call",
+              "params": {"name": "write", "arguments": {"line": line, "steps": 0}}} for line in "ab"]
+    with Tools() as lab:
+        _, headers, _ = ask(lab.nodes[0], body={"jsonrpc": "2.0", "id": 0, "method": "initialize",
+                                                "params": {"protocolVersion": "2025-03-26", "capabilities": {}}})
+        for key, written in (("one", "ab"), ("two", "aabb")):
+            for node in lab.nodes:
+                _, _, text = ask(node, "-H", f"Mcp-Session-Id: {headers['Mcp-Session-Id']}",
+                                 "-H", f"Idempotency-Key: {key}", body=batch)
+                assert text.count("done") == 2, text
+            assert sorted(lab.written()) == list(written), lab.written()
+
+
+class Service(Balancer):
+    """Like a Kubernetes Service: it routes new connections to ready nodes and never closes established ones."""
+
+    def __init__(self, lab):
+        super().__init__("127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes],
+                         lab.fabric.namespace(0))
+        self.target = self.servers[0]
+        for server in self.servers:
+            server.watch = self.skip_health_checks
+
+    async def skip_health_checks(self):
+        """The test sets `target` instead."""
+
+    def next_servers(self):
+        return [self.target]
+
+
+def test_keep_alive_clients_leave_a_fenced_node():
+    """a fenced node closes its connections, so official clients behind a per-connection balancer move"""
+    with Tools(mode="bridge") as lab:
+        if not lab.fabric.can_cut:
+            raise tap.Skip("network namespaces are not available")
+        victim, service = lab.nodes[0], Service(lab).start()
+        session = begin(victim)
+        clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "modern")]
+        assert [client.text(client.call("slow", steps=0)) for client in clients] == ["done", "done"]
+        with socket.create_connection(("127.0.0.1", service.port), timeout=30) as idle:
+            idle.sendall(b"HEAD /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert b"Connection: close" not in idle.recv(4096)
+            service.target = service.servers[1]
+            lab.isolate(victim)
+            lab.wait_states([victim], ("fenced",))
+            wait_until(lambda: ask(lab.nodes[1], *WRITE_HEADERS, body=json.loads(WRITE))[0] == 200, 30,
+                       "the majority serves")
+            texts = [client.text(client.call("write", steps=0)) for _ in range(5) for client in clients]
+            assert texts == ["done"] * 10, f"{10 - texts.count('done')} of 10 calls failed: {set(texts)}"
+            assert idle.recv(1) == b"", "the idle connection was not closed"
+        for client in clients:
+            client.close()
+
+        ping = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
+        for status, headers, _ in (ask(victim, *session, body=ping), ask(victim, *WRITE_HEADERS, body=json.loads(WRITE))):
+            assert (status, headers.get("Connection")) == (503, "close"), (status, headers)
+        for _, headers, _ in (ask(victim, *session), ask(victim, "--request-target", "/sse")):
+            assert headers.get("Connection") == "close", f"an event stream was kept alive: {headers}"
+        lab.heal()
+        wait_until(lambda: "Connection" not in ask(victim, *session, body=ping)[1], 30, "keep-alive is enabled again")
+
+
+if __name__ == "__main__":
+    tap.main(globals())
