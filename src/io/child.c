@@ -453,8 +453,8 @@ static enum status report_errno(const char *operation, char *why)
 }
 
 enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
-                        const struct child_ops *ops, const void *input, size_t len,
-                        struct child **ret, char why[CHILD_WHY_MAX])
+                        const struct child_ops *ops, struct bytes_view input, struct child **ret,
+                        char why[CHILD_WHY_MAX])
 {
 	struct child *c = calloc(1, sizeof *c);
 	int theirs[FILES];
@@ -494,7 +494,7 @@ enum status child_start(struct uv_loop_s *loop, const struct child_config *confi
 		return st;
 	}
 	adopt(c, loop, ours);
-	child_say(c, input, len);
+	child_say(c, input.at, input.len);
 	*ret = c;
 	return ST_OK;
 }

@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/cursor.h"
 #include "base/status.h"
 
 struct uv_loop_s;
@@ -67,7 +68,7 @@ struct child_ops {
  * be run; ST_NOMEM, ST_IO. On failure, why names the operation and the cause. Copies config, ops
  * and input. */
 CHECKED enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
-                                const struct child_ops *ops, const void *input, size_t len,
+                                const struct child_ops *ops, struct bytes_view input,
                                 struct child **ret, char why[CHILD_WHY_MAX]);
 /* More input, for one that talks. */
 void child_say(struct child *c, const void *input, size_t len);

@@ -208,7 +208,8 @@ static enum status run(struct run *r, struct uv_loop_s *loop, json_t *arguments,
 	if (st == ST_OK)
 		st = buf_status(&input);
 	if (st == ST_OK)
-		st = child_start(loop, &config, &ops, input.base, input.len, &r->child, why);
+		st = child_start(loop, &config, &ops, (struct bytes_view){input.base, input.len},
+		                 &r->child, why);
 	buf_close(&text);
 	buf_close(&input);
 	return st;

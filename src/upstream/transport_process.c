@@ -106,7 +106,8 @@ enum status transport_open_process(struct server *s, const struct transport_ops 
 		                      .ops = *ops,
 		                      .server = s,
 		                      .began_ms = servers_now_ms(s->all)};
-		st = child_start(s->all->loop, &config, &child, "", 0, &p->child, cause);
+		st = child_start(s->all->loop, &config, &child,
+		                 (struct bytes_view){(const uint8_t *)"", 0}, &p->child, cause);
 	}
 	if (st == ST_OK) {
 		*ret = &p->transport;

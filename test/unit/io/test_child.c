@@ -81,7 +81,8 @@ static enum status start(struct run *r, const char *script, const struct child_c
 	config.env = env;
 	if (config.output_max == 0)
 		config.output_max = 1 << 20;
-	st = child_start(&r->loop, &config, &ops, input, strlen(input), &r->child,
+	st = child_start(&r->loop, &config, &ops,
+	                 (struct bytes_view){(const uint8_t *)input, strlen(input)}, &r->child,
 	                 (char[CHILD_WHY_MAX]){0});
 	free(argv[2]);
 	return st;
@@ -328,7 +329,9 @@ TEST(a_program_that_is_not_there_is_named_at_once)
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(child_start(&loop, &config, &ops, "", 0, &child, (char[CHILD_WHY_MAX]){0}),
+	assert_int_equal(child_start(&loop, &config, &ops,
+	                             (struct bytes_view){(const uint8_t *)"", 0}, &child,
+	                             (char[CHILD_WHY_MAX]){0}),
 	                 ST_NOT_FOUND);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
