@@ -129,9 +129,13 @@ void consensus_flush_gathered(struct consensus *c);
 
 /* Send the commit index to each follower and standby that has stored entries it does not know to
  * be committed. libraft alone would wait for the next entry or heartbeat. Call this once per loop
- * iteration, after flushing: a new entry carries the index and saves the extra message. Does
- * nothing unless this node is the leader. */
+ * iteration, after flushing. The message is delayed by up to COMMIT_LINGER_MS, because under load
+ * the next entry carries the index at no cost. Does nothing unless this node is the leader. */
 void consensus_announce_commit(struct consensus *c);
+
+/* Make consensus_announce_commit() send the current commit index without delay, because another
+ * member is probably waiting for it. May be called from ops.proposed(). */
+void consensus_expedite_commit(struct consensus *c);
 
 /* Leader only: see that an entry of this term gets committed, so that reads can be served.
  * A new leader does this by itself; calling it again costs nothing. */

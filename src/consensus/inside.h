@@ -45,6 +45,13 @@ struct peer {
 	struct way way;          /* what it is being sent */
 };
 
+/* When the leader sends its commit index: see consensus_announce_commit(). */
+struct announcement {
+	raft_index commit;   /* commit index at the last call */
+	raft_index released; /* members are notified without further delay up to this index */
+	int64_t due_ms;      /* when `released` advances to `commit` */
+};
+
 /* A log entry with commands of this node, from raft_apply() to its commit. */
 struct inflight {
 	struct raft_apply apply; /* libraft's */
@@ -175,6 +182,7 @@ struct consensus {
 	struct buf out;     /* message being encoded */
 	struct batch batch; /* next entry */
 	struct gather gather;
+	struct announcement announcement;
 	struct queue inflights; /* struct inflight, oldest first */
 	struct inflight *spent; /* those that libraft may still look at */
 	size_t n_inflight;      /* entries in inflights */

@@ -20,10 +20,11 @@ enum {
 	GATHER_REST = 64,      /* entries that do not wait then, before it is tried again */
 	GATHER_REST_SHARE =
 	    4, /* in vain: more than this part of an entry came while it committed */
-	WIRE_ENTRIES_MAX = 4096,      /* entries in one message: as many as can be in flight */
-	WIRE_BATCH_MAX = 256 * 1024,  /* entry bytes in one message: some 80 ms of a slow link */
-	RUNS_AHEAD_MAX = 128 * 1024,  /* normal bytes before a run: the link takes more by itself */
-	RUNS_POLL_MS = 5,             /* whether it did is looked at this often */
+	WIRE_ENTRIES_MAX = 4096,     /* entries in one message: as many as can be in flight */
+	WIRE_BATCH_MAX = 256 * 1024, /* entry bytes in one message: some 80 ms of a slow link */
+	RUNS_AHEAD_MAX = 128 * 1024, /* normal bytes before a run: the link takes more by itself */
+	RUNS_POLL_MS = 5,            /* whether it did is looked at this often */
+	COMMIT_LINGER_MS = 2, /* a new commit index waits this long for an entry to carry it */
 	WIRE_ENTRY_MAX = 1024 * 1024, /* one entry; BATCH_MAX with room for later releases */
 	WIRE_MESSAGE_MAX =
 	    WIRE_ENTRY_MAX + WIRE_BATCH_MAX + 64 * 1024, /* entries and their frame */

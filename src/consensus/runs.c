@@ -154,15 +154,34 @@ void runs_pump(struct consensus *c)
 	}
 }
 
+/* The deadline applies only while a member has stored entries whose commit it was not sent. */
+static int64_t announcement_due_ms(const struct consensus *c)
+{
+	const struct announcement *a = &c->announcement;
+
+	if (c->raft.state != RAFT_LEADER || a->released >= a->commit)
+		return INT64_MAX;
+	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+		const struct peer *peer = &c->peers[i];
+
+		if (peer->way.name[0] != '\0' && peer->way.commit_sent < a->commit &&
+		    peer->way.commit_sent < match_of(c, peer->id))
+			return a->due_ms;
+	}
+	return INT64_MAX;
+}
+
 int64_t runs_due_ms(const struct consensus *c)
 {
+	const int64_t poll_ms = c->runs_ms + RUNS_POLL_MS;
+	const int64_t due_ms = announcement_due_ms(c);
 	unsigned i;
 
 	for (i = 0; i < MEMBERS_MAX; i++) {
 		if (c->peers[i].id != 0 && !queue_empty(&c->peers[i].way.runs))
-			return c->runs_ms + RUNS_POLL_MS;
+			return poll_ms < due_ms ? poll_ms : due_ms;
 	}
-	return INT64_MAX;
+	return due_ms;
 }
 
 /* An empty message overtakes entries: it refers to what the member has acknowledged, else it
@@ -215,15 +234,28 @@ static void send_commit_index(struct consensus *c, struct peer *peer)
 	runs_heartbeat(c, peer, &m);
 }
 
+void consensus_expedite_commit(struct consensus *c)
+{
+	c->announcement.released = c->raft.commit_index;
+}
+
 void consensus_announce_commit(struct consensus *c)
 {
+	struct announcement *a = &c->announcement;
+
 	assert(c->depth == 0);
 	if (!c->started || c->closing || c->failed || c->raft.state != RAFT_LEADER)
 		return;
+	if (a->commit != c->raft.commit_index) {
+		a->commit = c->raft.commit_index;
+		a->due_ms = inside_now_ms(c) + COMMIT_LINGER_MS;
+	} else if (a->released < a->commit && inside_now_ms(c) >= a->due_ms) {
+		a->released = a->commit;
+	}
 	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
 		struct peer *peer = &c->peers[i];
 
-		if (peer->way.name[0] != '\0' && peer->way.commit_sent < c->raft.commit_index)
+		if (peer->way.name[0] != '\0' && peer->way.commit_sent < a->released)
 			send_commit_index(c, peer);
 	}
 }

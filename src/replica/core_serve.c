@@ -39,6 +39,9 @@ static void answer_read(struct core *c, const struct asker *to, enum status st, 
 	struct read_batch *batch;
 
 	if (!to->local) {
+		/* The member cannot serve the read until it has applied this index. */
+		if (st == ST_OK)
+			consensus_expedite_commit(c->consensus);
 		core_forward(c, to->peer, &f, TRAFFIC_URGENT);
 		return;
 	}
@@ -87,6 +90,7 @@ void core_propose(struct core *c, const struct asker *from, const uint8_t *bytes
 		answer_write(c, from, ST_BUSY, 0, NULL, 0);
 		return;
 	}
+	p->appends_event = command_type_of(bytes) == COMMAND_APPEND;
 	st = propose(c, p, bytes, len);
 	if (st != ST_OK) {
 		answer_write(c, from, st, 0, NULL, 0);
@@ -109,6 +113,9 @@ void core_proposed(void *arg, uint64_t tag, enum status st, uint64_t index, cons
 	 * NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	struct proposal *p = (struct proposal *)(uintptr_t)tag;
 
+	/* Forwarded calls and their results reach other nodes as stream events. */
+	if (st == ST_OK && p->appends_event)
+		consensus_expedite_commit(c->consensus);
 	if (st == ST_OK && strict_quorum(c)) {
 		if (serve_ask(&c->serve, &p->from, c->view.term, index,
 		              result == NULL ? nothing : result, len) == NULL)

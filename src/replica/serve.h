@@ -28,6 +28,7 @@ struct asker {
 struct proposal {
 	struct queue link;
 	struct asker from;
+	bool appends_event; /* the command appends to a stream */
 };
 
 /* An answer that waits for a round. */

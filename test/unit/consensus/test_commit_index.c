@@ -73,11 +73,40 @@ TEST(a_commit_costs_one_extra_message_per_member)
 	rc_close(&rc);
 }
 
+/* Commit one write after another, and count the messages sent to one follower meanwhile. */
+static unsigned messages_for_consecutive_writes(bool expedite)
+{
+	const unsigned leader = start_cluster(3, 1);
+	const unsigned follower = (leader + 1) % 3;
+	struct consensus *c = rc.nodes[leader].consensus;
+
+	rc.latency_us = 0;
+	rc.spy = count_message;
+	messages_to[follower] = 0;
+	for (unsigned n = 1; n <= WRITES; n++) {
+		enum status st;
+
+		assert_true(rc_wait(&rc, rc_create(&rc, leader, n, &st), APPLY_MS));
+		if (expedite)
+			consensus_expedite_commit(c);
+		consensus_announce_commit(c);
+	}
+	rc_close(&rc);
+	return messages_to[follower];
+}
+
+TEST(consecutive_writes_cost_no_extra_messages_unless_expedited)
+{
+	assert_in_range(messages_for_consecutive_writes(false), WRITES, WRITES + 1);
+	assert_in_range(messages_for_consecutive_writes(true), 2 * WRITES, 2 * WRITES + 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(every_member_applies_a_write_before_the_next_heartbeat),
 	    cmocka_unit_test(a_commit_costs_one_extra_message_per_member),
+	    cmocka_unit_test(consecutive_writes_cost_no_extra_messages_unless_expedited),
 	};
 
 	return RUN_TESTS(tests);
