@@ -39,6 +39,7 @@ lab_tests = [
 
   ['balancers', 'load', serial],
   ['events', 'load', serial],
+  ['latency', 'load', serial],
   ['strangers', 'load', serial],
 
   ['addresses', 'cluster', parallel],
