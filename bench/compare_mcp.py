@@ -1,5 +1,6 @@
 """MCP: three nodes of erlmcp beside the official servers, in one run.
 
+latency     the headline: round robin over three nodes, idle and loaded (latency.py)
 compare     calls and new sessions a second, latency, processor time and memory of each server. Systems
             take turns in each round, alone on the machine; every figure is the median of the rounds
 sessions    what the memory of each server grows by for a session
@@ -23,6 +24,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
 import fabric
+import latency
 from compare import machine
 from lab import build_directory
 from streams import Streams
@@ -230,15 +232,15 @@ def sessions_lines(result):
 
 
 def gateway_lines(result):
-    def latency(rounds):
+    def percentiles(rounds):
         return " | ".join(f"{statistics.median(one[point] for one in rounds) / 1000:.2f}" for point in ("p50_us", "p99_us"))
-    lines = ["| one server on standard input and output | connections | a second | p50 ms | p99 ms | the gateway's part of p50, each round |",
-             "|---|---|---|---|---|---|", f"| without a gateway | | | {latency(result['alone'])} | |"]
+    lines = ["| best case: read-only calls sent to the owner | connections | a second | p50 ms | p99 ms | the gateway's part of p50, each round |",
+             "|---|---|---|---|---|---|", f"| without a gateway | | | {percentiles(result['alone'])} | |"]
     for clients, name in sorted({(one["clients"], one["system"]) for one in result["runs"]}):
         runs = [one for one in result["runs"] if (one["system"], one["clients"]) == (name, clients)]
         parts = [(times(one)["p50_us"] - alone["p50_us"]) / 1000 for one, alone in zip(runs, result["alone"]) if clients == 1]
         lines.append(f"| {name} | {clients} | {statistics.median(one['per_s'] for one in runs):,.0f} | "
-                     f"{latency([times(one) for one in runs])} | {cell(parts, 2)} |")
+                     f"{percentiles([times(one) for one in runs])} | {cell(parts, 2)} |")
     return lines + [""]
 
 
@@ -255,7 +257,8 @@ def streams_lines(result):
     return lines + [""]
 
 
-PARTS = {"compare": (compare, compare_lines), "sessions": (sessions, sessions_lines),
+PARTS = {"latency": (lambda options, _program: latency.measure(options.build), latency.table_lines),
+         "compare": (compare, compare_lines), "sessions": (sessions, sessions_lines),
          "gateway": (gateway, gateway_lines), "streams": (streams, streams_lines)}
 
 
