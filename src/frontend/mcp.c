@@ -210,6 +210,7 @@ void mcp_tick(struct mcp *m)
 
 void mcp_close(struct mcp *m)
 {
+	m->closing = true;
 	append_close_all(m);
 	exchange_close_all(m);
 	offers_close_all(m);

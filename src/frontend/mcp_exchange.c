@@ -265,8 +265,10 @@ static void on_ask(struct call *c, json_t *questions, call_answered_cb answered)
 
 	assert(x->answered == NULL);
 	x->answered = answered;
-	if (x->speculative) {
-		x->asking = questions; /* what its client can answer is not known yet */
+	/* A speculative call does not know its client's capabilities yet. At shutdown, canceling
+	 * one call passes its elicitation to another, which is about to be canceled too. */
+	if (x->speculative || x->mcp->closing) {
+		x->asking = questions;
 		return;
 	}
 	exchange_enter(x);

@@ -83,6 +83,7 @@ struct mcp {
 	struct queue talks;     /* exchanges whose client hears at another node what they say */
 	struct queue placements[MCP_BUCKETS]; /* by their session */
 	int64_t figures_us;                   /* when the node was told what is measured of them */
+	bool closing;                         /* mcp_close() was called: start no more writes */
 	bool refuses;                         /* this node cannot say what those of others offer */
 	struct queue offers;                  /* of servers of others, as all nodes know them */
 	uint64_t process;                     /* this one, as the port tells it */

@@ -101,6 +101,17 @@ def test_changed_elicitation_cancels_the_provider():
         assert lab.nodes[0].stop() == 0
 
 
+def test_shutdown_with_pending_elicitations():
+    """a node with running calls and pending elicitations stops cleanly, and without leaks in a sanitizer build"""
+    with Cluster().serve("upstream") as lab:
+        client = Wanderer(lab)
+        calls = []
+        for _ in range(6):  # calls are canceled in random order
+            calls += [Call(lab, client, "block"), Call(lab, client, "ask")]
+            assert calls[-1].next_message()["method"] == "elicitation/create"
+        assert lab.nodes[0].stop() == 0
+
+
 def test_invalid_meta_is_rejected_and_not_leaked():
     """a _meta that is not an object is rejected with -32602 before the tool runs, and memory does not grow"""
     with Cluster() as lab:
