@@ -76,6 +76,7 @@ struct tool_call {
 	const char *failed; /* why there will be no end; NULL: there may */
 	unsigned refused;   /* GETs in a row */
 	unsigned asked;     /* questions that its client was told */
+	unsigned variant;   /* of the last question: see tools_answer() */
 	double progress;    /* the last one told */
 	int64_t retry_us;
 	char last[EVENT_ID_MAX];      /* Last-Event-ID; empty: none */

@@ -84,6 +84,7 @@
 	  "lost")                                                                                  \
 	X(CALL_STREAM, "call-stream",                                                              \
 	  "a client of MCP hears something twice, out of order, too late, or of another's call")   \
+	X(CALL_RELEASED, "call-released", "a call is freed while its provider still points to it") \
 	X(CALL_MEMORY, "call-memory",                                                              \
 	  "what a server remembers for a client is at two nodes, or gone without a word")          \
 	X(CALL_SESSION, "call-session",                                                            \

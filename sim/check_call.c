@@ -34,7 +34,6 @@ static void check_done(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
 	const struct deed *d = tools_deed(w, t->number);
-	char wanted[TOOL_TEXT_MAX];
 
 	if (d->memory != 0 && d->memory < t->memory)
 		world_fail(w, CHECK_CALL_MEMORY,
@@ -43,10 +42,10 @@ static void check_done(const struct tool_call *t, const char *text)
 		           t->number, d->memory, t->memory);
 	if (t->caller->memory < d->memory)
 		t->caller->memory = d->memory;
-	tools_text(w, t->number, wanted);
-	if (strcmp(text, wanted) != 0)
-		world_fail(w, CHECK_CALL_STREAM, "call %" PRIu64 " is answered \"%s\", not \"%s\"",
-		           t->number, text, wanted);
+	if (!tools_returned(w, t->number, text))
+		world_fail(w, CHECK_CALL_STREAM,
+		           "call %" PRIu64 " is answered \"%s\", which no run returned", t->number,
+		           text);
 	/* Sent once more it is another call, unless nobody knew any more that the first was over.
 	 */
 	if (!d->tool->read_only && d->effects != d->wanted && (d->effects == 0 || was_calm(t)))
@@ -78,6 +77,14 @@ static void check_attempts_exhausted(const struct tool_call *t)
 		           t->number);
 }
 
+/* Two runs of the call really sent different elicitations, and a failover was possible. */
+static bool has_diverged(const struct tool_call *t)
+{
+	const unsigned variants = tools_deed(t->caller->world, t->number)->asked_variants;
+
+	return (variants & (variants - 1)) != 0 && !was_calm(t);
+}
+
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error)
 {
 	struct sim_stats *stats = &t->caller->world->stats;
@@ -88,6 +95,11 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 	} else if (strstr(text, "failed after 3 attempts") != NULL) {
 		stats->calls[SIM_CALL_EXHAUSTED]++;
 		check_attempts_exhausted(t);
+	} else if (strstr(text, "requested different input") != NULL && has_diverged(t)) {
+		stats->calls[SIM_CALL_DIVERGED]++;
+	} else if (strcmp(text, TOOL_FAILURE) == 0 &&
+	           tools_deed(t->caller->world, t->number)->failures > 0) {
+		stats->calls[SIM_CALL_UPSTREAM_FAILED]++;
 	} else if (!is_error) {
 		stats->calls[SIM_CALL_ANSWERED]++;
 		check_done(t, text);

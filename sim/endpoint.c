@@ -93,6 +93,7 @@ void endpoint_close(struct node *node)
 	frontend_close(e->frontend);
 	frontend_free(e->frontend);
 	mcp_free(e->mcp);
+	tools_check_released(node);
 	catalog_free(e->catalog);
 	node->loop = NULL;
 	free(e);

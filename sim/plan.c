@@ -245,7 +245,7 @@ static void add_mcp(uint64_t seed, struct plan *plan)
 	for (n = plan->mcp ? prng_range(&p, 0, 8) : 0; n > 0 && plan->n < SIM_PLAN_MAX; n--)
 		plan->faults[plan->n++] = make_fault(&p, kinds[prng_next(&p) % 7], plan);
 	if (plan->mcp != 0 && prng_next(&p) % 2 == 0)
-		plan->mcp = 2;
+		plan->mcp = prng_next(&p) % 2 == 0 ? 3 : 2;
 }
 
 /* In one world of eight, too: one member holds the state version back, another one dies, and

@@ -114,7 +114,9 @@ struct plan {
 	bool framed;       /* connections carry bytes, not messages */
 	unsigned held; /* this node takes the state up to version 1 until it was upgraded; 0: all
 	                  take the newest */
-	unsigned mcp;  /* 1: there are clients of MCP; 2: ... and tools that remember something */
+	/* 1: MCP clients; 2: also stateful tools; 3: also nondeterministic and failing tools. New
+	 * tools need a new level, so that kept schedules replay unchanged. */
+	unsigned mcp;
 	int64_t length_us; /* then everything heals */
 	size_t n;
 	struct plan_fault faults[SIM_PLAN_MAX]; /* in order of time */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "mcp/catalog.h"
+#include "mcp/rpc.h"
 #include "sim/check.h"
 #include "sim/memory.h"
 #include "sim/process.h"
@@ -13,23 +14,33 @@
 enum {
 	CALLS_MAX = 1 << 15, /* of one run */
 	STEP_MIN_US = 100,
+	TOOL_TEXT_MAX = 96,
+	VARIANTS = 3, /* few, so that some reruns match the first run */
+	FAIL_PERCENT = 50,
 	AWAY_US = 5000,       /* a paused node is looked at this often */
 	OUTLIVE_PERCENT = 50, /* of what was under way happens though nobody waits any more */
 };
 
 const struct tool tools_all[] = {
-    {"look", true, 1, 8000, 0, NULL, false, false},
-    {"search", true, 5, 400000, 0, NULL, false, false},
-    {"quiz", true, 2, 30000, 2, NULL, false, false},
-    {"report", true, 4, 300000, 0, "optional", true, false},
-    {"write", false, 3, 60000, 0, NULL, false, false},
-    {"order", false, 2, 30000, 1, NULL, false, false},
-    {"move", false, 3, 300000, 1, "optional", false, false},
-    {"recall", true, 3, 60000, 0, NULL, false, true},
-    {"confer", true, 3, 60000, 1, NULL, false, true},
-    {"glance", true, 2, 300, 0, NULL, false, true}, /* these two: quicker than a read */
-    {"prompt", true, 2, 300, 1, NULL, false, true},
-    {"note", false, 3, 60000, 0, NULL, false, true},
+    {"look", true, 1, 8000, 0, NULL, false, false, TOOL_STEADY},
+    {"search", true, 5, 400000, 0, NULL, false, false, TOOL_STEADY},
+    {"quiz", true, 2, 30000, 2, NULL, false, false, TOOL_STEADY},
+    {"report", true, 4, 300000, 0, "optional", true, false, TOOL_STEADY},
+    {"write", false, 3, 60000, 0, NULL, false, false, TOOL_STEADY},
+    {"order", false, 2, 30000, 1, NULL, false, false, TOOL_STEADY},
+    {"move", false, 3, 300000, 1, "optional", false, false, TOOL_STEADY},
+    {"recall", true, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
+    {"confer", true, 3, 60000, 1, NULL, false, true, TOOL_STEADY},
+    {"glance", true, 2, 300, 0, NULL, false, true,
+     TOOL_STEADY}, /* these two: quicker than a read */
+    {"prompt", true, 2, 300, 1, NULL, false, true, TOOL_STEADY},
+    {"note", false, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
+    {"survey", true, 4, 300000, 2, NULL, false, false, TOOL_VARIES},
+    {"review", true, 3, 200000, 1, NULL, false, true, TOOL_VARIES},
+    {"audit", true, 3, 300000, 1, "optional", false, false, TOOL_VARIES},
+    {"sample", true, 5, 300000, 0, NULL, false, false, TOOL_VARIES},
+    {"charge", false, 3, 60000, 0, "optional", false, false, TOOL_FAILS},
+    {"submit", false, 3, 60000, 0, NULL, false, true, TOOL_FAILS},
     {.name = NULL},
 };
 
@@ -40,6 +51,7 @@ struct work {
 	struct node *node;
 	struct call *call; /* NULL: nobody waits for it any more */
 	uint64_t number;   /* of the call */
+	unsigned variant;  /* see tools_answer() */
 	unsigned steps;    /* to be done */
 	unsigned done;     /* of them */
 	unsigned asked;    /* questions */
@@ -61,6 +73,22 @@ struct tools {
 	uint64_t n;                          /* of them */
 	struct offered at[SIM_NODES_MAX][2]; /* without memory, and with */
 };
+
+static unsigned plan_level(const struct tool *tool)
+{
+	if (tool->behavior != TOOL_STEADY)
+		return 3;
+	return tool->remembers ? 2 : 1;
+}
+
+unsigned tools_enabled(const struct world *w)
+{
+	unsigned n = 1;
+
+	while (tools_all[n].name != NULL && plan_level(&tools_all[n]) <= w->plan.mcp)
+		n++;
+	return n;
+}
 
 /* --- The ledger ------------------------------------------------------------------------------ */
 
@@ -97,19 +125,34 @@ static uint64_t chance_of(uint64_t call, uint64_t what)
 	return prng_next(&p);
 }
 
-uint64_t tools_answer(uint64_t call, unsigned question)
+uint64_t tools_answer(uint64_t call, unsigned question, unsigned variant)
 {
-	return chance_of(call, question) % 1000000;
+	return chance_of(call, question) % 1000000 + variant;
 }
 
-void tools_text(const struct world *w, uint64_t call, char ret[TOOL_TEXT_MAX])
+static void result_text(const struct world *w, uint64_t call, unsigned variant,
+                        char ret[TOOL_TEXT_MAX])
 {
 	const struct tool *tool = deed_of(w, call)->tool;
 	int len = snprintf(ret, TOOL_TEXT_MAX, "%s %" PRIu64, tool->name, call);
 
 	for (unsigned i = 1; i <= tool->questions; i++)
 		len += snprintf(ret + len, TOOL_TEXT_MAX - (size_t)len, " %" PRIu64,
-		                tools_answer(call, i));
+		                tools_answer(call, i, variant));
+	if (tool->behavior == TOOL_VARIES)
+		(void)snprintf(ret + len, TOOL_TEXT_MAX - (size_t)len, " variant %u", variant);
+}
+
+bool tools_returned(const struct world *w, uint64_t call, const char *text)
+{
+	char returned[TOOL_TEXT_MAX];
+
+	for (unsigned variant = 0; variant < VARIANTS; variant++) {
+		result_text(w, call, variant, returned);
+		if (strcmp(text, returned) == 0)
+			return (deed_of(w, call)->ended_variants & 1U << variant) != 0;
+	}
+	return false;
 }
 
 static void act(struct world *w, struct work *work)
@@ -147,12 +190,20 @@ static void go_on(struct world *w, const struct work *work)
 static void end(struct world *w, struct work *work)
 {
 	struct call *call = work->call;
+	struct deed *d = deed_of(w, work->number);
 	char text[TOOL_TEXT_MAX];
 	struct buf result;
 
-	tools_text(w, work->number, text);
-	if (deed_of(w, work->number)->memory < work->memory)
-		deed_of(w, work->number)->memory = work->memory;
+	if (d->tool->behavior == TOOL_FAILS && world_chance(&w->tools->random, FAIL_PERCENT)) {
+		d->failures++;
+		work_free(work);
+		call_fail(call, RPC_INTERNAL_ERROR, TOOL_FAILURE);
+		return;
+	}
+	result_text(w, work->number, work->variant, text);
+	d->ended_variants |= 1U << work->variant;
+	if (d->memory < work->memory)
+		d->memory = work->memory;
 	work_free(work);
 	buf_init(&result, 4096);
 	buf_printf(&result, "{\"content\":[{\"type\":\"text\",\"text\":\"%s\"}]}", text);
@@ -168,7 +219,8 @@ static void on_answered(struct call *c, json_t *answers)
 	const json_t *value = json_object_get(content, "value");
 
 	work->waits = false;
-	if (json_integer_value(value) == (json_int_t)tools_answer(work->number, work->asked)) {
+	if (json_integer_value(value) ==
+	    (json_int_t)tools_answer(work->number, work->asked, work->variant)) {
 		go_on(w, work);
 		return;
 	}
@@ -182,14 +234,19 @@ static void on_answered(struct call *c, json_t *answers)
 
 static void ask(struct work *work)
 {
+	json_t *params =
+	    json_pack("{s:s, s:I, s:i, s:{s:s, s:{s:{s:s}}}}", "message", "which number?", "call",
+	              (json_int_t)work->number, "question", (int)work->asked + 1, "requestedSchema",
+	              "type", "object", "properties", "value", "type", "integer");
+
+	if (work->variant != 0)
+		(void)json_object_set_new(params, "variant", json_integer(work->variant));
+	deed_of(work->node->world, work->number)->asked_variants |= 1U << work->variant;
 	work->asked++;
 	work->waits = true;
 	call_ask(work->call,
-	         json_pack("{s:{s:s, s:{s:s, s:I, s:i, s:{s:s, s:{s:{s:s}}}}}}", "question",
-	                   "method", "elicitation/create", "params", "message", "which number?",
-	                   "call", (json_int_t)work->number, "question", (int)work->asked,
-	                   "requestedSchema", "type", "object", "properties", "value", "type",
-	                   "integer"),
+	         json_pack("{s:{s:s, s:o}}", "question", "method", "elicitation/create", "params",
+	                   params),
 	         on_answered);
 }
 
@@ -270,7 +327,10 @@ static void begin(struct provider *p, struct call *c)
 	queue_push(&w->tools->works, &work->link);
 	d = deed_of(w, work->number);
 	work->memory = d->tool->remembers ? memory_use(node, &c->owner) : 0;
-	work->steps = 1 + (unsigned)(chance_of(work->number, 0) % d->tool->steps_max);
+	if (d->tool->behavior == TOOL_VARIES)
+		work->variant = (unsigned)(prng_next(&w->tools->random) % VARIANTS);
+	work->steps =
+	    1 + (unsigned)((chance_of(work->number, 0) + work->variant) % d->tool->steps_max);
 	d->runs++;
 	world_note(w, 440, work->number, d->runs);
 	world_tell(w, node, "tool", "%s %" PRIu64 " begins", d->tool->name, work->number);
@@ -337,6 +397,21 @@ void tools_offer(struct node *node, struct catalog *into)
 		assert(st == ST_OK);
 		(void)st;
 		json_decref(offer.text);
+	}
+}
+
+void tools_check_released(const struct node *node)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &node->world->tools->works) {
+		const struct work *work = CONTAINER_OF(pos, struct work, link);
+
+		if (work->node == node && work->call != NULL)
+			world_fail(node->world, CHECK_CALL_RELEASED,
+			           "%s freed call %" PRIu64 " without canceling its provider",
+			           node->name, work->number);
 	}
 }
 

@@ -2,8 +2,8 @@
  *
  * Some only read, some change something; some are quick, some take seconds, say how far they are,
  * ask their user, or become tasks. What a tool does outside does not end with its node: an effect
- * may still happen after that died. What a tool says depends on the call alone, so that a second
- * run says the same. */
+ * may still happen after that died. Most tools behave identically on every run of a call; see
+ * enum tool_behavior for the others. */
 #ifndef SIM_TOOL_H
 #define SIM_TOOL_H
 
@@ -11,6 +11,13 @@
 #include "upstream/provider.h"
 
 struct catalog;
+
+enum tool_behavior {
+	TOOL_STEADY, /* every run of a call is identical */
+	TOOL_VARIES, /* elicitations, progress and the result differ between runs */
+	TOOL_FAILS,  /* half of the runs return TOOL_FAILURE after they have taken effect */
+};
+#define TOOL_FAILURE "upstream failed after executing"
 
 struct tool {
 	const char *name;
@@ -21,17 +28,23 @@ struct tool {
 	const char *tasks;   /* execution.taskSupport; NULL: it is none */
 	bool later;          /* ... from when it says so */
 	bool remembers;      /* something between calls of a client: sim/memory.h */
+	enum tool_behavior behavior;
 };
 /* The last one has no name. */
 extern const struct tool tools_all[];
+/* The number of leading entries of tools_all that the plan's `mcp` level enables. */
+unsigned tools_enabled(const struct world *w);
 
 /* One call of a client, however often it is sent. */
 struct deed {
 	const struct tool *tool;
-	unsigned wanted;  /* by its client: the same words again are another call */
-	unsigned runs;    /* begun */
-	unsigned effects; /* of what changes something */
-	uint64_t memory;  /* the newest that a run of it worked with; 0: none */
+	unsigned wanted;         /* by its client: the same words again are another call */
+	unsigned runs;           /* begun */
+	unsigned effects;        /* of what changes something */
+	unsigned failures;       /* runs that returned TOOL_FAILURE */
+	unsigned asked_variants; /* bit set of the variants that sent an elicitation */
+	unsigned ended_variants; /* bit set of the variants that returned a result */
+	uint64_t memory;         /* the newest that a run of it worked with; 0: none */
 };
 
 /* Numbers from 1; its arguments are {"call": NUMBER}. */
@@ -39,11 +52,13 @@ uint64_t tools_new_call(struct world *w, const struct tool *tool);
 /* The same once more. */
 void tools_call_again(struct world *w, uint64_t call);
 const struct deed *tools_deed(const struct world *w, uint64_t call);
-/* What its user answers to its question, from 1. */
-uint64_t tools_answer(uint64_t call, unsigned question);
-/* The text of its result. */
-enum { TOOL_TEXT_MAX = 96 };
-void tools_text(const struct world *w, uint64_t call, char ret[TOOL_TEXT_MAX]);
+/* The user's answer to a question (numbered from 1). Each run of a TOOL_VARIES tool picks a
+ * variant, which its elicitations name; other tools always use variant 0. */
+uint64_t tools_answer(uint64_t call, unsigned question, unsigned variant);
+/* Whether some completed run of the call returned this text. */
+bool tools_returned(const struct world *w, uint64_t call, const char *text);
+/* Check that no tool still points to a call of this node. Call after its frontend is freed. */
+void tools_check_released(const struct node *node);
 
 struct tools;
 struct tools *tools_new(struct world *w);

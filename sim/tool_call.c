@@ -150,7 +150,8 @@ uint64_t tool_call_answer(struct tool_call *t, const json_t *question)
 		           (uint64_t)json_integer_value(json_object_get(params, "call")));
 	t->asked = (unsigned)json_integer_value(json_object_get(params, "question"));
 	t->caller->world->stats.calls[SIM_CALL_ASKED]++;
-	return tools_answer(t->number, t->asked);
+	t->variant = (unsigned)json_integer_value(json_object_get(params, "variant"));
+	return tools_answer(t->number, t->asked, t->variant);
 }
 
 static void answer(struct tool_call *t, const json_t *question)
@@ -334,14 +335,12 @@ static bool is_said_again(const struct tool_call *t)
 static void choose(struct tool_call *t)
 {
 	struct world *w = t->caller->world;
-	unsigned n = 1;
+	const unsigned n = tools_enabled(w);
 
 	if (is_said_again(t)) {
 		tools_call_again(w, t->number);
 		return;
 	}
-	while (tools_all[n].name != NULL && (w->plan.mcp > 1 || !tools_all[n].remembers))
-		n++;
 	t->number = tools_new_call(w, &tools_all[prng_next(random_of(t)) % n]);
 	t->id = t->caller->next_id++;
 }

@@ -50,7 +50,7 @@ static void put_answer(const struct tool_call *t, struct buf *b)
 	buf_printf(b,
 	           ",\"inputResponses\":{\"question\":{\"action\":\"accept\",\"content\":"
 	           "{\"value\":%" PRIu64 "}}}",
-	           tools_answer(t->number, t->asked));
+	           tools_answer(t->number, t->asked, t->variant));
 }
 
 void modern_call(struct tool_call *t)

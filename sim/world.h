@@ -169,15 +169,17 @@ struct sim_options {
 
 /* What a run counted. */
 /* What becomes of the calls of MCP clients. */
-#define SIM_CALL_MAP(X)                            \
-	X(ANSWERED, "answered")                    \
-	X(UNKNOWN, "outcome unknown")              \
-	X(FAILED, "failed")                        \
-	X(EXHAUSTED, "reached the failover limit") \
-	X(CANCELLED, "cancelled")                  \
-	X(AGAIN, "begun anew by a tool")           \
-	X(RESUMED, "streams asked for again")      \
-	X(ASKED, "questions to users")             \
+#define SIM_CALL_MAP(X)                                       \
+	X(ANSWERED, "answered")                               \
+	X(UNKNOWN, "outcome unknown")                         \
+	X(FAILED, "failed")                                   \
+	X(EXHAUSTED, "reached the failover limit")            \
+	X(DIVERGED, "changed an elicitation after failover")  \
+	X(UPSTREAM_FAILED, "upstream failed after executing") \
+	X(CANCELLED, "cancelled")                             \
+	X(AGAIN, "begun anew by a tool")                      \
+	X(RESUMED, "streams asked for again")                 \
+	X(ASKED, "questions to users")                        \
 	X(TASK, "tasks")
 enum sim_call_fate {
 #define SIM_CALL_ENUM(name, text) SIM_CALL_##name,
