@@ -83,7 +83,7 @@ bench: ## ROUNDS=3 beside etcd and Redis, then alone as it grows: build/bench (3
 	@tools/bench.sh sessions
 	@tools/bench.sh streams
 
-bench-mcp: ## beside official MCP servers: build/bench/mcp.md (12 minutes, root)
+bench-mcp: ## gateway latency, and other MCP servers: build/bench/mcp.md (13 minutes, root)
 	@tools/bench.sh mcp
 
 sim: build ## SEEDS=200 whole clusters in virtual time: prints a table of what was done to them
