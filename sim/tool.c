@@ -374,7 +374,8 @@ static bool is_warm(struct provider *p, const struct call_owner *c)
 
 void tools_offer(struct node *node, struct catalog *into)
 {
-	static const struct provider_memory memory = {"tools", false, arrive, leave, is_warm};
+	static const struct provider_memory memory = {"tools", false,   arrive,
+	                                              leave,   is_warm, false};
 	struct offered *at = node->world->tools->at[node->at];
 	char why[SCHEMA_WHY_MAX] = "";
 

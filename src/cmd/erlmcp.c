@@ -153,8 +153,8 @@ static int functions(struct cli *c, int argc, char **argv)
 static int help(struct cli *c, int argc, char **argv);
 
 static const char *const json_flag[] = {"--json", NULL};
-static const char *const stdio_flags[] = {"--connect", NULL};
-static const char *const serve_flags[] = {"--config", "--nodes", NULL};
+static const char *const stdio_flags[] = {"--connect", "--state", NULL};
+static const char *const serve_flags[] = {"--config", "--nodes", "--state", NULL};
 static const char *const functions_flags[] = {"--markdown", NULL};
 static const char *const config_flags[] = {"--json", "--help", "--markdown", NULL};
 
@@ -164,14 +164,15 @@ static const struct cli_verb verbs[] = {
     {"start", "", "Run the node detached; returns when it is up.", 0, 0, NULL, true, run_start},
     {"stop", "", "Stop the node and wait for its end.", 0, 0, NULL, true, run_stop},
     {"restart", "", "Stop the node if it runs, then start it.", 0, 0, NULL, true, run_restart},
-    {"stdio", "[--connect URL[,URL...]]",
+    {"stdio", "[--connect URL[,URL...] | --state STATE]",
      "Serve one MCP client on standard input and output: by the nodes at these URLs, or by one of "
      "its own.",
      0, 1, stdio_flags, true, run_stdio},
-    {"serve", "[--nodes N] [--config FILE] [-- COMMAND [ARGUMENT...]]",
+    {"serve", "[--nodes N] [--state STATE] [--config FILE] [-- COMMAND [ARGUMENT...]]",
      "Put MCP servers behind one URL on this machine: the one that this command starts, or all "
-     "that a desktop client's file names. With several nodes it tells how to kill one.",
-     0, 2, serve_flags, true, run_serve},
+     "that a desktop client's file names. With several nodes it tells how to kill one. STATE "
+     "selects who shares a server: session (default), user, shared or cluster.",
+     0, 3, serve_flags, true, run_serve},
     {"ping", "", "pong and exit code 0 when the node answers.", 0, 0, NULL, true, ping},
     {"pid", "", "The node's process id.", 0, 0, NULL, true, pid},
     {"status", "[--json]", "Whether the node serves, and its cluster in brief.", 0, 0, json_flag,

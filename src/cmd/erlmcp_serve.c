@@ -124,16 +124,18 @@ static unsigned usual_port(struct cli *c)
 }
 
 /* Words before "--", in pairs. False: they are none of these. */
-static bool read_words(int argc, char **argv, unsigned *ret_nodes, char **ret_file)
+static bool read_words(int argc, char **argv, struct own_node_config *own, char **ret_file)
 {
 	for (int i = 0; i < argc; i += 2) {
 		if (i + 1 == argc)
 			return false;
 		if (strcmp(argv[i], "--config") == 0)
 			*ret_file = argv[i + 1];
+		else if (strcmp(argv[i], "--state") == 0)
+			own->state = argv[i + 1];
 		else if (strcmp(argv[i], "--nodes") == 0 && argv[i + 1][0] >= '1' &&
 		         argv[i + 1][0] <= '0' + OWN_NODES_MAX && argv[i + 1][1] == '\0')
-			*ret_nodes = (unsigned)(argv[i + 1][0] - '0');
+			own->nodes = (unsigned)(argv[i + 1][0] - '0');
 		else
 			return false;
 	}
@@ -142,10 +144,11 @@ static bool read_words(int argc, char **argv, unsigned *ret_nodes, char **ret_fi
 
 static int usage(void)
 {
-	(void)fprintf(stderr,
-	              "usage: erlmcp serve [--nodes 1..%d] --config FILE\n"
-	              "       erlmcp serve [--nodes 1..%d] -- COMMAND [ARGUMENT...]\n",
-	              OWN_NODES_MAX, OWN_NODES_MAX);
+	(void)fprintf(
+	    stderr,
+	    "usage: erlmcp serve [--nodes 1..%d] [--state STATE] --config FILE\n"
+	    "       erlmcp serve [--nodes 1..%d] [--state STATE] -- COMMAND [ARGUMENT...]\n",
+	    OWN_NODES_MAX, OWN_NODES_MAX);
 	return CLI_USAGE;
 }
 
@@ -177,8 +180,8 @@ int run_serve(struct cli *c, int argc, char **argv)
 
 	while (own_words < argc && strcmp(argv[own_words], "--") != 0)
 		own_words++;
-	if (!read_words(own_words, argv, &own.nodes, &file) ||
-	    (file == NULL) != (own_words + 1 < argc) || c->n_options + 2 > CLI_OPTIONS_MAX)
+	if (!read_words(own_words, argv, &own, &file) || (file == NULL) != (own_words + 1 < argc) ||
+	    c->n_options + 2 > CLI_OPTIONS_MAX)
 		return usage();
 	if (file != NULL) {
 		c->options[c->n_options++] = mcp_config;

@@ -266,12 +266,15 @@ int run_stdio(struct cli *c, int argc, char **argv)
 {
 	const char *token = getenv("ERLMCP_MCP_TOKEN");
 	const bool connects = cli_flag(argc, argv, "--connect");
-	const struct own_node_config own = {.name = "stdio", .log_level = "warning", .nodes = 1};
+	const char *state = argc == 2 && strcmp(argv[0], "--state") == 0 ? argv[1] : NULL;
+	const struct own_node_config own = {
+	    .name = "stdio", .log_level = "warning", .nodes = 1, .state = state};
 	struct desk d = {.code = CLI_OK};
 	int code = CLI_OK;
 
-	if (argc != (connects ? 2 : 0)) {
-		(void)fprintf(stderr, "usage: erlmcp stdio [--connect URL[,URL...]]\n");
+	if (argc != (connects || state != NULL ? 2 : 0)) {
+		(void)fprintf(stderr,
+		              "usage: erlmcp stdio [--connect URL[,URL...] | --state STATE]\n");
 		return CLI_USAGE;
 	}
 	if (connects)

@@ -70,6 +70,7 @@ static int live(const struct guard *g, unsigned number, int log, pid_t guard)
 			return EXIT_START;
 	}
 	g->c->config.values.local = true;
+	g->c->config.values.default_state = g->n->state;
 	return run_node(g->c, false);
 }
 

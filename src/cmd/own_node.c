@@ -14,6 +14,7 @@
 #include "cmd/own_settings.h"
 #include "io/lockfile.h"
 #include "node/node.h"
+#include "upstream/servers.h"
 
 static int remove_one(const char *path, const struct stat *info, int type, struct FTW *at)
 {
@@ -61,6 +62,14 @@ int own_node_start(struct cli *c, const struct own_node_config *config, struct o
 	const char *temporary = getenv("TMPDIR");
 	int code;
 
+	if (config->state != NULL && !servers_is_state(config->state)) {
+		(void)fprintf(
+		    stderr,
+		    "erlmcp: invalid --state \"%s\": use session, user, shared or cluster\n",
+		    config->state);
+		return CLI_USAGE;
+	}
+	ret->state = config->state;
 	ret->nodes = config->nodes;
 	(void)snprintf(ret->dir, sizeof ret->dir, "%.40s/erlmcp-%s-XXXXXX",
 	               temporary == NULL || temporary[0] == '\0' ? "/tmp" : temporary,

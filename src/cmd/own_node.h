@@ -23,11 +23,13 @@ struct own_node_config {
 	unsigned nodes;        /* one cluster of so many */
 	unsigned port;         /* of a single one for clients, if nobody has it; 0: any */
 	json_t *servers;       /* content of mcp_config; borrowed; NULL: as the user says */
+	const char *state;     /* default "state" of upstreams; borrowed; NULL: "session" */
 };
 
 struct own_node {
-	pid_t guard; /* 0: there is none */
-	int life;    /* our end of the pipe */
+	pid_t guard;       /* 0: there is none */
+	int life;          /* our end of the pipe */
+	const char *state; /* from own_node_config */
 	unsigned nodes;
 	unsigned ports[OWN_NODES_MAX]; /* of HTTP, at 127.0.0.1, 127.0.0.2 and so on */
 	char dir[64];

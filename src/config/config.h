@@ -92,6 +92,7 @@ struct node_config {
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */
 	bool local;
+	const char *default_state; /* their --state option, borrowed from argv; NULL: not given */
 };
 
 enum config_type {

@@ -383,19 +383,27 @@ void exchange_keep_offer(struct exchange *x, const struct offer *offer)
 	offer_release(old);
 }
 
-/* A session stands for its client. Without one: who it is, and the program that it uses. */
-struct call_owner mcp_owner(const struct mcp *m, const struct mcp_session *s, uint64_t owner,
-                            const json_t *params)
+uint64_t mcp_principal_digest(const struct mcp *m, const char *principal)
 {
-	const json_t *program =
-	    json_object_get(json_object_get(params, "_meta"), MCP_META("clientInfo"));
-	const uint64_t client[2] = {owner, program == NULL ? 0 : exchange_digest(m, program)};
-	struct call_owner c;
+	json_t *value = json_pack("{s:s}", "principal", principal);
+	const uint64_t digest = exchange_digest(m, value);
 
-	_Static_assert(sizeof c.id == sizeof client && sizeof c.id == sizeof s->id, "both are ids");
-	memcpy(c.id, s->version == MCP_2026_07_28 ? (const void *)client : s->id.bytes,
-	       sizeof c.id);
-	return c;
+	json_decref(value);
+	return digest;
+}
+
+struct call_owner mcp_owner(const struct provider *p, const struct mcp_session *s,
+                            uint64_t principal)
+{
+	struct call_owner owner = {.is_principal = s->version == MCP_2026_07_28 ||
+	                                           (p->memory != NULL && p->memory->per_user)};
+
+	_Static_assert(sizeof owner.id == sizeof s->id, "an owner ID holds a session ID");
+	if (owner.is_principal)
+		memcpy(owner.id, &principal, sizeof principal);
+	else
+		memcpy(owner.id, s->id.bytes, sizeof owner.id);
+	return owner;
 }
 
 void exchange_work(struct exchange *x, const struct offer *offer)
@@ -410,9 +418,11 @@ void exchange_work(struct exchange *x, const struct offer *offer)
 	x->asked = 0;
 	x->call = (struct call){.offer = offer,
 	                        .method = json_string_value(json_object_get(x->request, "method")),
-	                        .owner = mcp_owner(x->mcp, &x->session, x->owner, params),
+	                        .owner = mcp_owner(offer->provider, &x->session, x->owner),
 	                        .params = params,
 	                        .ops = &call_ops};
+	if (x->session.version != MCP_2026_07_28)
+		memcpy(&x->call.session, x->session.id.bytes, sizeof x->call.session);
 	offer->provider->begin(offer->provider, &x->call);
 }
 

@@ -18,7 +18,7 @@ struct exchange {
 	struct mcp *mcp;
 	enum exchange_state state;
 	struct mcp_session session;
-	uint64_t owner;           /* without a session: whose it is, as a response has it */
+	uint64_t owner;           /* mcp_principal_digest() of the caller */
 	struct call call;         /* for the provider */
 	struct queue subscribers; /* who waits for its end here, */
 	struct queue looks;       /* ... and who wants to know how far it is */

@@ -26,8 +26,8 @@ static struct placement_of of(const struct exchange *x)
 {
 	return (struct placement_of){.provider = x->call.offer->provider,
 	                             .session = x->session,
-	                             .owner = mcp_owner(x->mcp, &x->session, x->owner,
-	                                                json_object_get(x->request, "params"))};
+	                             .owner =
+	                                 mcp_owner(x->call.offer->provider, &x->session, x->owner)};
 }
 
 /* --- From the client's node ---------------------------------------------------------------------

@@ -168,12 +168,12 @@ struct response {
 	int64_t spoke_us;     /* when something was said on the stream last */
 	struct queue age;     /* in the mcp's, or alone */
 	struct queue waiting; /* subscribers */
+	uint64_t owner;       /* mcp_principal_digest() of the caller; task IDs are bound to it */
 
 	/* Of a request without a session, whose answer any node may give: */
 	json_t *id;             /* its own; owned; NULL: it has a session */
 	bool keeps;             /* its answer may be kept for a while */
 	uint64_t binding;       /* what it asks for, and who: modern_binding() */
-	uint64_t owner;         /* whose it is: tasks are named with that */
 	struct session_id home; /* where it is kept that it began, by its Idempotency-Key; 0:
 	                           it has none, and a repeated one is another request */
 	json_t *token;          /* that names its progress; owned; NULL: it wants to hear of none */
@@ -330,7 +330,7 @@ uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const cha
 /* Tell that process. */
 void placement_tell(struct mcp *m, const struct placement_of *of, struct forward *f);
 /* A client wants to hear when a resource changes, or not any more. */
-void placement_watch(struct mcp *m, const struct mcp_session *s, const struct call_owner *owner,
+void placement_watch(struct mcp *m, const struct mcp_session *s, uint64_t principal,
                      const char *uri, bool wanted);
 /* The session that stands for a server with this name, for all clients. */
 struct session_id placement_common_seat(const struct mcp *m, const char *name);
@@ -381,9 +381,13 @@ void exchange_tick(struct mcp *m);
 void exchange_close_all(struct mcp *m);
 /* Of the id and parameters of a request. */
 uint64_t exchange_digest(const struct mcp *m, const json_t *root);
-/* Whose a request with these parameters is. owner: as a response has it. */
-struct call_owner mcp_owner(const struct mcp *m, const struct mcp_session *s, uint64_t owner,
-                            const json_t *params);
+/* Return a keyed digest of a principal's name. It is the same on all nodes. */
+uint64_t mcp_principal_digest(const struct mcp *m, const char *principal);
+/* Return the owner of the provider instance that serves a client: its session, or its principal
+ * (from mcp_principal_digest()) if it is sessionless or the provider is per user. clientInfo plays
+ * no part, because the client chooses it. */
+struct call_owner mcp_owner(const struct provider *p, const struct mcp_session *s,
+                            uint64_t principal);
 
 /* Of a tool; else its client was told what is wrong with them, and r is gone. */
 bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct offer *offer);
@@ -496,7 +500,7 @@ void mcp_introduce(struct mcp *m, uint64_t connection, const struct mcp_session 
                    const struct rpc_message *message);
 /* wanted: false: not any more. */
 void mcp_subscribe(struct mcp *m, uint64_t connection, const struct mcp_session *s,
-                   const struct rpc_message *message, bool wanted);
+                   const char *principal, const struct rpc_message *message, bool wanted);
 /* An event into the record of one of the session's requests. id: of a request, which is answered
  * with nothing but that it is done; NULL: it was none. */
 void mcp_append(struct mcp *m, uint64_t connection, const struct session_id *session,

@@ -13,6 +13,7 @@
 
 #include "frontend/mcp_internal.h"
 #include "mcp/request_head.h"
+#include "upstream/servers.h"
 
 enum { TTL_MS = 5000 }; /* lists may be kept for so long: changes are told besides */
 
@@ -218,6 +219,7 @@ static bool is_sound(struct mcp *m, uint64_t connection, const struct http_head 
 {
 	const char *version = json_string_value(meta_of(message, MCP_META("protocolVersion")));
 	const char *wrong = mismatch(head, message);
+	char why[SERVERS_WHY_MAX];
 
 	if (version == NULL || !json_is_object(meta_of(message, MCP_META("clientCapabilities"))))
 		refuse(m, connection, message->id, RPC_INVALID_PARAMS,
@@ -226,6 +228,9 @@ static bool is_sound(struct mcp *m, uint64_t connection, const struct http_head 
 		       NULL);
 	else if (wrong != NULL)
 		refuse(m, connection, message->id, RPC_HEADERS, wrong, NULL);
+	else if (m->config.servers != NULL && servers_require_sessions(m->config.servers, why))
+		/* Clients fall back to `initialize` on this error, but not on a 403 or 503. */
+		refuse(m, connection, message->id, RPC_NO_VERSION, why, mcp_sessions_only(version));
 	else if (mcp_version_of(version, strlen(version)) != MCP_2026_07_28)
 		refuse(m, connection, message->id, RPC_NO_VERSION, "Unsupported protocol version",
 		       mcp_unsupported(version));
@@ -458,8 +463,7 @@ static void on_confirmed(struct frontend_ask *a, const struct port_reply *reply)
 static void confirm(struct response *r, json_t *root, const struct offer *offer)
 {
 	const struct mcp_session client = {.version = MCP_2026_07_28};
-	const struct call_owner owner =
-	    mcp_owner(r->mcp, &client, r->owner, json_object_get(root, "params"));
+	const struct call_owner owner = mcp_owner(offer->provider, &client, r->owner);
 	struct back *b = calloc(1, sizeof *b);
 	struct session_id home = {{0}};
 
@@ -482,7 +486,6 @@ static void listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *wanted = json_object_get(message->params, "notifications");
 	const struct mcp_session client = modern_client(message);
-	const struct call_owner owner = mcp_owner(r->mcp, &client, r->owner, message->params);
 	const json_t *uri;
 	size_t i;
 
@@ -496,7 +499,7 @@ static void listen(struct response *r, const struct rpc_message *message)
 	response_begin(r);
 	json_array_foreach (json_object_get(wanted, "resourceSubscriptions"), i, uri) {
 		if (json_is_string(uri))
-			placement_watch(r->mcp, &client, &owner, json_string_value(uri), true);
+			placement_watch(r->mcp, &client, r->owner, json_string_value(uri), true);
 	}
 	mcp_listen(r, wanted);
 }
@@ -545,7 +548,7 @@ void modern_post(struct mcp *m, uint64_t connection, const struct http_request *
 	}
 	r->token = json_incref(meta_of(&message, "progressToken"));
 	r->binding = binding_of(m, root, principal);
-	r->owner = binding_of(m, NULL, principal);
+	r->owner = mcp_principal_digest(m, principal);
 	offer = mcp_offer(m, root, &code, &why);
 	wrong = offer == NULL ? NULL : wrong_parameter(&q->head, &message, offer);
 	if (!find_home(r, &q->head))

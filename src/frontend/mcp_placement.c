@@ -50,7 +50,7 @@ static void follow(struct placement *p);
 /* No client's own, but made for this. */
 static bool is_made(const struct placement_of *of)
 {
-	return of->provider->memory->common || of->session.version == MCP_2026_07_28;
+	return of->provider->memory->common || of->owner.is_principal;
 }
 
 struct session_id placement_common_seat(const struct mcp *m, const char *name)
@@ -64,7 +64,7 @@ struct session_id placement_common_seat(const struct mcp *m, const char *name)
 	return seat;
 }
 
-/* A client's own session, or one that stands for a principal and program, or for all. */
+/* A client's own session, or one that stands for a principal, or for all. */
 static struct session_id seat_of(const struct mcp *m, const struct placement_of *of)
 {
 	struct session_id seat = of->session.id;
@@ -358,7 +358,7 @@ uint64_t placement_known(struct port_session session, const struct provider *pro
 	struct port_key key;
 	uint64_t process = 0;
 
-	if (provider->memory == NULL || provider->memory->common ||
+	if (provider->memory == NULL || provider->memory->common || provider->memory->per_user ||
 	    !find_key(session, provider, &key, &process))
 		return 0;
 	return process;

@@ -29,16 +29,18 @@ static void on_watched(struct placing *p, uint64_t process, enum status why)
 	free(w);
 }
 
-void placement_watch(struct mcp *m, const struct mcp_session *s, const struct call_owner *owner,
+void placement_watch(struct mcp *m, const struct mcp_session *s, uint64_t principal,
                      const char *uri, bool wanted)
 {
 	const struct offer *offer = mcp_resource(m, uri);
+	struct call_owner owner;
 	struct watching *w;
 
 	if (m->config.servers == NULL || offer == NULL)
 		return;
+	owner = mcp_owner(offer->provider, s, principal);
 	if (offer->provider->memory == NULL) {
-		servers_watch(m->config.servers, owner, uri, wanted);
+		servers_watch(m->config.servers, &owner, uri, wanted);
 		return;
 	}
 	w = calloc(1, sizeof *w);
@@ -46,7 +48,7 @@ void placement_watch(struct mcp *m, const struct mcp_session *s, const struct ca
 		return;
 	w->placing.told = on_watched;
 	w->mcp = m;
-	w->of = (struct placement_of){offer->provider, *s, *owner};
+	w->of = (struct placement_of){offer->provider, *s, owner};
 	w->wanted = wanted;
 	(void)snprintf(w->uri, sizeof w->uri, "%s", uri);
 	placement_find(m, &w->of, 0, &w->placing);

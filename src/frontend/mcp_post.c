@@ -282,6 +282,7 @@ static void take_call(struct response *r, struct post *p, const struct mcp_sessi
 
 	if (!mcp_has_good_arguments(r, p->message, offer))
 		return;
+	r->owner = mcp_principal_digest(p->mcp, p->principal);
 	records_make_room(p->mcp, &s->id, *session);
 	if (speculation_confirm(&p->speculation, r, s, session))
 		return;
@@ -309,7 +310,7 @@ static void take_request(struct post *p, uint64_t connection, const struct mcp_s
 	}
 	if (strcmp(method, "resources/subscribe") == 0 ||
 	    strcmp(method, "resources/unsubscribe") == 0) {
-		mcp_subscribe(p->mcp, connection, s, message, method[10] == 's');
+		mcp_subscribe(p->mcp, connection, s, p->principal, message, method[10] == 's');
 		return;
 	}
 	if (strcmp(method, "initialize") == 0 && p->old) {

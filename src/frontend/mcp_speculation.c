@@ -10,7 +10,8 @@ static bool may_begin(const struct offer *offer, const json_t *root)
 	char why[SCHEMA_WHY_MAX];
 
 	if (offer == NULL || offer->kind != OFFER_TOOL || !offer->read_only ||
-	    offer->provider->memory == NULL || offer->provider->memory->common)
+	    offer->provider->memory == NULL || offer->provider->memory->common ||
+	    offer->provider->memory->per_user)
 		return false;
 	return offer->input == NULL ||
 	       (arguments != NULL && schema_check(offer->input, arguments, why));
@@ -32,7 +33,7 @@ struct speculation speculation_begin(struct mcp *m, const struct session_id *ses
 	if (!may_begin(offer, root))
 		return s;
 	of.provider = offer->provider;
-	of.owner = mcp_owner(m, &of.session, 0, NULL);
+	of.owner = mcp_owner(of.provider, &of.session, 0);
 	s.epoch = placement_epoch(m, &of, principal);
 	if (s.epoch == 0 || !of.provider->memory->is_warm(offer->provider, &of.owner))
 		return s;

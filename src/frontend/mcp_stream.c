@@ -179,6 +179,8 @@ static void on_session(struct frontend_ask *a, const struct port_reply *reply)
 	} else {
 		g->mcp->process = reply->first;
 		r = response_new(g->mcp, connection, s.version);
+		if (r != NULL)
+			r->owner = mcp_principal_digest(g->mcp, g->principal);
 		if (r != NULL && wish->last.stream != 0)
 			exchange_resume(r, &s, &wish->last);
 		else if (r != NULL)

@@ -234,10 +234,9 @@ void mcp_introduce(struct mcp *m, uint64_t connection, const struct mcp_session 
 }
 
 void mcp_subscribe(struct mcp *m, uint64_t connection, const struct mcp_session *s,
-                   const struct rpc_message *message, bool wanted)
+                   const char *principal, const struct rpc_message *message, bool wanted)
 {
 	const char *uri = json_string_value(json_object_get(message->params, "uri"));
-	const struct call_owner owner = mcp_owner(m, s, 0, NULL);
 	char name[SESSION_KEY_MAX];
 	struct command_key key = {.bytes = (const uint8_t *)name};
 	struct write *w;
@@ -251,7 +250,7 @@ void mcp_subscribe(struct mcp *m, uint64_t connection, const struct mcp_session 
 	w = write_new(m, connection, &s->id, message->id);
 	if (w == NULL)
 		return;
-	placement_watch(m, s, &owner, uri, wanted);
+	placement_watch(m, s, mcp_principal_digest(m, principal), uri, wanted);
 	if (wanted)
 		state_put(frontend_state(m->frontend), &w->call, &key,
 		          (struct bytes_view){(const uint8_t *)"", 0});

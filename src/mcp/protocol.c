@@ -139,3 +139,12 @@ json_t *mcp_unsupported(const char *requested)
 {
 	return json_pack("{s:o, s:s}", "supported", versions(), "requested", requested);
 }
+
+json_t *mcp_sessions_only(const char *requested)
+{
+	json_t *supported = json_array();
+
+	for (enum mcp_version v = MCP_2025_11_25; v > MCP_NONE; v--)
+		(void)json_array_append_new(supported, json_string(names[v]));
+	return json_pack("{s:o, s:s}", "supported", supported, "requested", requested);
+}

@@ -47,5 +47,8 @@ bool mcp_complete_text(struct buf *b, struct bytes_view result);
 json_t *mcp_unsupported(const char *requested);
 /* Keys of _meta, from then on. */
 #define MCP_META(name) "io.modelcontextprotocol/" name
+/* Return the data of an unsupported-version error (-32022) that offers only the session-based
+ * versions, newest first. The caller owns the result. */
+json_t *mcp_sessions_only(const char *requested);
 
 #endif

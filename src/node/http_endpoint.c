@@ -213,7 +213,8 @@ static enum status open_skills(struct node *n, char why[SKILLS_WHY_MAX])
 static enum status open_servers(struct node *n, char why[SERVERS_WHY_MAX])
 {
 	const struct servers_ops ops = {.arg = n, .log = log_server};
-	const struct servers_options options = {.local = n->config->local};
+	const struct servers_options options = {.local = n->config->local,
+	                                        .default_state = n->config->default_state};
 
 	return n->config->mcp_config[0] == '\0'
 	           ? ST_OK

@@ -21,6 +21,7 @@ struct mcp_client_event *client_tell(struct mcp_client *c, enum mcp_client_event
 		return &c->lost;
 	}
 	e->e.type = type;
+	e->e.origin = c->origin;
 	e->e.value = value;
 	queue_push(&c->events, &e->link);
 	return &e->e;
@@ -41,6 +42,11 @@ void client_fail(struct mcp_client *c, const char *what, const char *why)
 	c->state = FAILED;
 	(void)snprintf(client_tell(c, MCP_SERVER_FAILED, NULL)->why, MCP_CLIENT_WHY_MAX, "%s%s",
 	               what, why);
+}
+
+void mcp_client_fail(struct mcp_client *c, const char *why)
+{
+	client_fail(c, "", why);
 }
 
 bool mcp_client_next(struct mcp_client *c, struct mcp_client_event *ret)
@@ -483,6 +489,17 @@ void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, siz
 			take_notification(c, &m);
 	}
 	json_decref(root);
+}
+
+void mcp_client_response_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
+                              uint64_t id)
+{
+	const struct request *r = id == 0 ? NULL : find_id(c, id);
+
+	/* Numbers are not reused, so the ID of a finished request matches no other call. */
+	c->origin = r == NULL ? id : r->number;
+	mcp_client_line(c, now_ms, line, len);
+	c->origin = 0;
 }
 
 static bool is_at_work(const struct mcp_client *c)

@@ -53,6 +53,7 @@ enum mcp_client_event_type {
 struct mcp_client_event {
 	enum mcp_client_event_type type;
 	uint64_t request;
+	uint64_t origin; /* LOGS, ASKS: the request that caused the event; 0: unknown */
 	json_t *value;
 	struct bytes_view text;
 	char why[MCP_CLIENT_WHY_MAX];
@@ -75,9 +76,15 @@ bool mcp_client_next(struct mcp_client *c, struct mcp_client_event *ret);
 
 /* A line from the server, without its end. */
 void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
+/* Like mcp_client_line(), for a line that arrived in the HTTP response to the request with this
+ * JSON-RPC ID (0: unknown). Events caused by the line have that request as their origin. */
+void mcp_client_response_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
+                              uint64_t id);
 /* The way to the server broke: no answer will come to this request. No effect if it has one. */
 void mcp_client_lose(struct mcp_client *c, int64_t now_ms, uint64_t request, const char *why,
                      bool undone);
+/* Ignore all further lines and report MCP_SERVER_FAILED with this reason, which is copied. */
+void mcp_client_fail(struct mcp_client *c, const char *why);
 /* Time passed: some ten times a second. */
 void mcp_client_tick(struct mcp_client *c, int64_t now_ms);
 

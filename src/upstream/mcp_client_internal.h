@@ -56,6 +56,7 @@ struct mcp_client {
 	json_t *hello;    /* its answer to initialize, while it is asked for more; owned */
 	struct mcp_client_config config;
 	uint64_t number; /* of the last request or question */
+	uint64_t origin; /* the request that caused the line being processed; 0: unknown */
 	struct queue requests;
 	struct question questions[MCP_CLIENT_QUESTIONS_MAX];
 	unsigned noise;               /* lines in a row */

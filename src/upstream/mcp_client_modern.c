@@ -113,6 +113,7 @@ static void ask_again(struct mcp_client *c, struct request *r)
 static bool take_question(struct mcp_client *c, struct request *r, const char *name, json_t *asked)
 {
 	struct question *q = c->questions;
+	struct mcp_client_event *event;
 
 	while (q < c->questions + MCP_CLIENT_QUESTIONS_MAX && q->number != 0)
 		q++;
@@ -123,7 +124,9 @@ static bool take_question(struct mcp_client *c, struct request *r, const char *n
 	r->open++;
 	if (json_object_get(asked, "params") == NULL)
 		(void)json_object_set_new(asked, "params", json_object());
-	client_tell(c, MCP_SERVER_ASKS, json_incref(asked))->request = q->number;
+	event = client_tell(c, MCP_SERVER_ASKS, json_incref(asked));
+	event->request = q->number;
+	event->origin = r->number;
 	return true;
 }
 

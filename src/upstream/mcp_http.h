@@ -42,7 +42,7 @@ struct mcp_http_config {
 };
 
 enum mcp_http_action_type {
-	MCP_HTTP_SAYS,   /* text: a message of the server */
+	MCP_HTTP_SAYS,   /* text, origin: a message of the server */
 	MCP_HTTP_LOSES,  /* request, why, undone: no answer will come, unless it did */
 	MCP_HTTP_ASKS,   /* an exchange is to begin */
 	MCP_HTTP_DROPS,  /* ... to be heard of no more */
@@ -54,6 +54,7 @@ enum mcp_http_action_type {
 /* Its texts live until the next call of mcp_http_next(). */
 struct mcp_http_action {
 	enum mcp_http_action_type type;
+	uint64_t origin; /* ID of the request whose HTTP response carried the text; 0: none */
 	struct bytes_view text; /* ASKS: the body */
 	uint64_t request;       /* its id, as the client gave it; 0: none */
 	bool undone;            /* the server has not begun it */

@@ -18,9 +18,10 @@ enum {
 
 /* --- Messages of the server ---------------------------------------------------------------- */
 
-static void say(struct mcp_http *h, struct bytes_view text)
+static void say(struct mcp_http *h, const struct http_message *m, struct bytes_view text)
 {
-	news_add(h, &(struct mcp_http_action){.type = MCP_HTTP_SAYS, .text = text});
+	news_add(h, &(struct mcp_http_action){
+	                .type = MCP_HTTP_SAYS, .origin = m->request, .text = text});
 }
 
 /* What the handshake agreed on has to be said with each request from then on. */
@@ -80,13 +81,13 @@ static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_v
 
 	if (!json_is_array(root)) {
 		take_value(h, m, root);
-		say(h, text);
+		say(h, m, text);
 	}
 	json_array_foreach (root, i, value) {
 		take_value(h, m, value);
 		buf_init(&one, SIZE_MAX);
 		rpc_put_value(&one, value);
-		say(h, buf_view(&one));
+		say(h, m, buf_view(&one));
 		buf_close(&one);
 	}
 	json_decref(root);
@@ -241,7 +242,7 @@ static void take_error(struct mcp_http *h, struct http_message *m, const json_t 
 	rpc_put_error(&text, id, (int)json_integer_value(json_object_get(error, "code")),
 	              json_string_value(json_object_get(error, "message")),
 	              json_incref(json_object_get(error, "data")));
-	say(h, buf_view(&text));
+	say(h, m, buf_view(&text));
 	buf_close(&text);
 	json_decref(id);
 	message_free(h, m);

@@ -26,6 +26,7 @@ struct provider_memory {
 	void (*leave)(struct provider *p, const struct call_owner *c);
 	/* A call of this client would start nothing, and nothing is lost if its answer is. */
 	bool (*is_warm)(struct provider *p, const struct call_owner *c);
+	bool per_user; /* all clients of a principal share one instance, with or without sessions */
 };
 
 struct provider {
@@ -54,7 +55,8 @@ struct call_ops {
 
 /* Whose request it is: what a server remembers for one is never shown to another. */
 struct call_owner {
-	uint8_t id[16]; /* the session's; without one: of its principal and program */
+	uint8_t id[16];    /* identifies a session or a principal */
+	bool is_principal; /* the calls of this owner may come from different clients */
 };
 
 /* One request, embedded in who asks. */
@@ -62,7 +64,8 @@ struct call {
 	const struct offer *offer;
 	const char *method; /* of the request */
 	struct call_owner owner;
-	json_t *params;             /* of the request; an object, or NULL; borrowed */
+	uint64_t session; /* the first 64 bits of the client's random session ID; 0: sessionless */
+	json_t *params;   /* of the request; an object, or NULL; borrowed */
 	const struct call_ops *ops; /* private: use the functions below */
 	void *work;                 /* the provider's own */
 };

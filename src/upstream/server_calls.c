@@ -129,6 +129,7 @@ void work_refuse(struct work *w, const json_t *error)
 	if (error == NULL) {
 		(void)snprintf(late, sizeof late, "no answer within %" PRId64 " s",
 		               w->instance->server->time_ms / 1000);
+		work_mark_abandoned(w);
 		work_lose(w, late);
 		return;
 	}
@@ -194,6 +195,7 @@ void instance_work(struct instance *r, struct call *c)
 	w->instance = r;
 	w->begun_us = now_us(r);
 	w->call = c;
+	w->client = instance_identify_client(r, c);
 	c->work = w;
 	r->used_ms = servers_now_ms(r->server->all);
 	queue_push(&r->works, &w->link);
@@ -208,6 +210,8 @@ void instance_cancel(struct call *c)
 	struct work *w = c->work;
 	struct instance *r = w->instance;
 
+	if (r->ready && w->result == NULL)
+		work_mark_abandoned(w);
 	if (r->client != NULL)
 		mcp_client_cancel(r->client, w->request);
 	work_free(w);
@@ -238,40 +242,46 @@ static void on_answered(struct call *c, json_t *answers)
 	instance_turn(r);
 }
 
-/* A question names no call. But all that this process does is for one client, who may be asked by
- * any of his calls that does not ask already: by the newest, as he may have hung up on others. */
-static struct work *find_listener(struct instance *r)
+/* Return the client's newest call that can carry a question, or NULL. Older calls are more likely
+ * to have lost their connection. *ret_active tells whether the client has any call in flight. */
+static struct work *find_listener(struct instance *r, uint64_t client, bool *ret_active)
 {
 	struct work *found = NULL;
 	struct queue *pos;
 	struct queue *after;
 
+	*ret_active = false;
 	QUEUE_EACH (pos, after, &r->works) {
 		struct work *w = CONTAINER_OF(pos, struct work, link);
 
+		if (w->client != client)
+			continue;
+		*ret_active = true;
 		if (w->question == 0 && w->result == NULL)
 			found = w;
 	}
 	return found;
 }
 
-/* False: none waits, or it has to wait on: for a call that does not ask already, or about folders
- * for any call of its client. */
-bool instance_ask_next(struct instance *r)
+/* Deliver or reject a queued question. Returns false if it has to wait: all calls of its client
+ * carry other questions, or it asks for the roots of a session that has no call in flight. */
+static bool dispatch_question(struct instance *r, size_t index)
 {
-	json_t *next = json_incref(json_array_get(r->questions, 0));
-	struct work *w = find_listener(r);
+	json_t *next = json_incref(json_array_get(r->questions, index));
+	const uint64_t client = (uint64_t)json_integer_value(json_object_get(next, "client"));
+	bool active;
+	struct work *w = find_listener(r, client, &active);
 	const uint64_t number = (uint64_t)json_integer_value(json_object_get(next, "number"));
 	json_t *asked = json_object_get(next, "asked");
 	const char *method = json_string_value(json_object_get(asked, "method"));
 	const bool roots = method != NULL && strcmp(method, "roots/list") == 0;
 	char name[32];
 
-	if (next == NULL || (w == NULL && (!queue_empty(&r->works) || (roots && r->taken)))) {
+	if (w == NULL && (active || (roots && client == CLIENT_OWNER))) {
 		json_decref(next);
 		return false;
 	}
-	(void)json_array_remove(r->questions, 0);
+	(void)json_array_remove(r->questions, index);
 	if (w == NULL) {
 		answer(r, number, roots, NULL);
 	} else {
@@ -284,6 +294,15 @@ bool instance_ask_next(struct instance *r)
 	}
 	json_decref(next);
 	return true;
+}
+
+bool instance_ask_next(struct instance *r)
+{
+	for (size_t i = 0; i < json_array_size(r->questions); i++) {
+		if (dispatch_question(r, i))
+			return true;
+	}
+	return false;
 }
 
 struct work *instance_find_work(struct instance *r, uint64_t request)

@@ -61,6 +61,7 @@ void instance_stop(struct instance *r)
 	r->transport = NULL;
 	r->client = NULL;
 	r->ready = false;
+	r->abandoned_until_ms = 0;
 	r->forgot = r->forgot || (r->remembers && !r->server->shared);
 	r->remembers = r->outdated = false;
 }
@@ -158,15 +159,21 @@ static void hear_again(struct instance *r)
 	update_throttle(r);
 }
 
-static void on_said(void *arg, const char *line, size_t len)
+static void on_said(void *arg, const char *line, size_t len, uint64_t origin)
 {
 	struct instance *r = arg;
 
+	/* A sessionless upstream was replaced by one with sessions. Stop before the handshake
+	 * completes and releases the queued calls. */
+	if (instance_would_share_session(r)) {
+		r->server->sessionless = false;
+		mcp_client_fail(r->client, SERVER_SESSION_REQUIRED);
+	}
 	r->message_cost = len + LINE_COST;
 	r->said += r->message_cost;
 	if (!r->ready && !transport_remembers(r->transport))
 		mcp_client_has_no_session(r->client);
-	mcp_client_line(r->client, servers_now_ms(r->server->all), line, len);
+	mcp_client_response_line(r->client, servers_now_ms(r->server->all), line, len, origin);
 	instance_turn(r);
 	r->message_cost = 0;
 	update_throttle(r);
@@ -318,15 +325,36 @@ static void tell_progress(struct call *c, json_t *params)
 	              json_string_value(json_object_get(params, "message")));
 }
 
-/* Messages name no call, either; between calls there is nobody to hear them. */
-static void tell_log(struct instance *r, json_t *params)
+/* Deliver a log message through the recipient's newest call, or drop it if there is none. */
+static void tell_log(struct instance *r, const struct mcp_client_event *e)
 {
-	const char *level = json_string_value(json_object_get(params, "level"));
-	json_t *data = json_object_get(params, "data");
+	const char *level = json_string_value(json_object_get(e->value, "level"));
+	const uint64_t client = instance_find_recipient(r, e->origin);
+	json_t *data = json_object_get(e->value, "data");
 
-	if (!queue_empty(&r->works) && data != NULL && !r->server->shared)
-		call_log(CONTAINER_OF(r->works.prev, struct work, link)->call,
-		         level == NULL ? "info" : level, json_incref(data));
+	for (struct queue *pos = r->works.prev; pos != &r->works && data != NULL; pos = pos->prev) {
+		const struct work *w = CONTAINER_OF(pos, struct work, link);
+
+		if (w->client != client)
+			continue;
+		call_log(w->call, level == NULL ? "info" : level, json_incref(data));
+		return;
+	}
+}
+
+/* The recipient is fixed on arrival, because the calls in flight may change while it is queued. */
+static void queue_question(struct instance *r, const struct mcp_client_event *e)
+{
+	const uint64_t client = instance_find_recipient(r, e->origin);
+	const char *method = json_string_value(json_object_get(e->value, "method"));
+
+	if (client == CLIENT_UNKNOWN && !queue_empty(&r->works))
+		log_line(r->server,
+		         "rejected a request that cannot be attributed to one client: ", method,
+		         strnlen(method, NOTE_MAX));
+	(void)json_array_append_new(r->questions,
+	                            json_pack("{s:I, s:I, s:O}", "number", (json_int_t)e->request,
+	                                      "client", (json_int_t)client, "asked", e->value));
 }
 
 static void take_instructions(struct server *s, json_t *text)
@@ -352,6 +380,8 @@ static void on_ready(struct instance *r, const json_t *hello)
 	(void)snprintf(r->server->version, sizeof r->server->version, "%s",
 	               version == NULL ? "" : version);
 	r->ready = true;
+	if (instance_runs(r))
+		r->server->sessionless = !transport_remembers(r->transport);
 	take_instructions(r->server, json_object_get(hello, "instructions"));
 	r->server->retry.failures = 0;
 	server_log(r->server, SERVERS_INFO, "up after %" PRId64 " ms",
@@ -378,6 +408,7 @@ static void take_lists(struct instance *r, json_t *lists)
 
 	s->own = true;
 	(void)json_object_set_new(lists, "version", json_string(s->version));
+	(void)json_object_set_new(lists, "sessionless", json_boolean(s->sessionless));
 	if (server_listed(s, lists, r->taken))
 		ops->told(ops->arg, s->name, lists);
 }
@@ -388,6 +419,8 @@ static void lose(struct work *w, const struct mcp_client_event *e)
 	if (w == NULL)
 		return;
 	w->undone = e->undone;
+	if (!e->undone)
+		work_mark_abandoned(w);
 	if (e->undone || !go_on(w, w->question != 0))
 		work_lose(w, e->why);
 }
@@ -416,12 +449,10 @@ static void act(struct instance *r, const struct mcp_client_event *e)
 		lose(instance_find_work(r, e->request), e);
 		break;
 	case MCP_SERVER_LOGS:
-		tell_log(r, e->value);
+		tell_log(r, e);
 		break;
 	case MCP_SERVER_ASKS:
-		(void)json_array_append_new(
-		    r->questions,
-		    json_pack("{s:I, s:O}", "number", (json_int_t)e->request, "asked", e->value));
+		queue_question(r, e);
 		break;
 	case MCP_SERVER_UPDATES:
 		if (json_object_get(r->watched, json_string_value(e->value)) != NULL)

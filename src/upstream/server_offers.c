@@ -149,7 +149,8 @@ bool server_listed(struct server *s, json_t *lists, bool to_one)
 	static const enum offer_kind kinds[] = {OFFER_TOOL, OFFER_RESOURCE, OFFER_TEMPLATE,
 	                                        OFFER_PROMPT};
 	const struct servers_ops *ops = &s->all->ops;
-	bool changed = s->told == NULL;
+	bool changed = s->told == NULL || json_is_true(json_object_get(s->told, "sessionless")) !=
+	                                      json_is_true(json_object_get(lists, "sessionless"));
 
 	compare_version(s, lists);
 	if (to_one && s->told != NULL) {

@@ -182,6 +182,13 @@ static struct instance *use_instance(struct server *s, const struct call_owner *
 {
 	struct instance *r = give_instance(s, c);
 
+	if (r != NULL && instance_would_share_session(r))
+		s->sessionless = false;
+	/* The entry node checked this, but its view of the upstream may be out of date. */
+	if (c->is_principal && server_requires_session(s)) {
+		(void)snprintf(ret_why, SERVERS_WHY_MAX, "%s", SERVER_SESSION_REQUIRED);
+		return NULL;
+	}
 	if (r != NULL && instance_runs(r))
 		return r;
 	if (r == NULL || !make_process_room(s)) {
@@ -197,6 +204,8 @@ void servers_learn(struct provider *p, json_t *lists)
 	json_t *copy = json_is_object(lists) && !s->gone ? json_copy(lists) : NULL;
 
 	s->asked = true;
+	if (copy != NULL && !s->own)
+		s->sessionless = json_is_true(json_object_get(copy, "sessionless"));
 	if (copy != NULL)
 		(void)server_listed(s, copy, false);
 	json_decref(copy);
@@ -339,7 +348,8 @@ static bool is_warm(struct provider *provider, const struct call_owner *c)
 
 void server_serve(struct server *s)
 {
-	s->memory = (struct provider_memory){s->name, s->common, arrive, leave, is_warm};
+	s->memory =
+	    (struct provider_memory){s->name, s->common, arrive, leave, is_warm, s->per_user};
 	s->provider = (struct provider){begin, cancel, s->shared && !s->common ? NULL : &s->memory};
 }
 
@@ -376,7 +386,7 @@ void servers_watch(struct servers *all, const struct call_owner *c, const char *
 		return;
 	r = use_instance((struct server *)offer->provider, c, why);
 	/* Of all that share one, others may want to hear on. */
-	if (r != NULL && (wanted || !r->server->shared))
+	if (r != NULL && (wanted || (!r->server->shared && !c->is_principal)))
 		instance_watch(r, uri, wanted);
 }
 

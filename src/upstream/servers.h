@@ -4,7 +4,7 @@
  * What they offer is in the catalog as soon as they told it. A client's session gets a process of
  * its own at its first call, so that two clients never share what a server remembers, at one node
  * of the cluster (provider.h, struct provider_memory). `shared` ones have one process for all at
- * each node, `cluster` ones in the whole cluster. */
+ * each node, `cluster` ones in the whole cluster, and `user` ones for each principal. */
 #ifndef UPSTREAM_SERVERS_H
 #define UPSTREAM_SERVERS_H
 
@@ -40,7 +40,11 @@ struct servers_ops {
 /* Properties of the node that affect how the configuration file is interpreted. */
 struct servers_options {
 	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
+	const char *default_state; /* for entries without "state"; borrowed; NULL: "session" */
 };
+
+/* Return whether text is a valid value of an upstream's "state". */
+bool servers_is_state(const char *text);
 
 /* Read the file. Nothing runs yet but a guard, which ends what is left when this process is killed:
  * so do it before there is much memory. log: what is passed over. ST_INVALID, ST_NOMEM: why names
@@ -59,6 +63,9 @@ void servers_tick(struct servers *all);
 void servers_learn(struct provider *p, json_t *lists);
 /* Was that asked for all of them? */
 bool servers_are_known(const struct servers *all);
+/* Return whether sessionless (2026-07-28) clients must be declined because an upstream keeps state
+ * per session. If so, ret_why receives the error message for the client. */
+bool servers_require_sessions(const struct servers *all, char ret_why[SERVERS_WHY_MAX]);
 /* This client wants to hear when a resource changes, or not any more. */
 void servers_watch(struct servers *all, const struct call_owner *c, const char *uri, bool wanted);
 /* What is measured of them; ret has room for all that there may be. Returns how many. */

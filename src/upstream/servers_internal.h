@@ -9,6 +9,7 @@
  *   server_instance.c   a process, or a session behind a URL
  *   transport.h         ... and the way to it
  *   server_calls.c      ... at work
+ *   server_isolation.c  which clients may use an instance and receive its messages
  *   mcp_client.h        ... and how it is talked to */
 #ifndef UPSTREAM_SERVERS_INTERNAL_H
 #define UPSTREAM_SERVERS_INTERNAL_H
@@ -81,6 +82,8 @@ struct server {
 	bool forward_roots;              /* the upstream may request its client's roots */
 	int64_t time_ms;                 /* that a call may take, and its start */
 	uint64_t memory_max;             /* bytes that each of its processes may have; 0: any */
+	bool per_user;                   /* one instance per principal */
+	bool sessionless;                /* its last handshake over HTTP created no session */
 	bool shared;                     /* one process for all clients, at each node, ... */
 	bool common;                     /* ... or in the whole cluster: */
 	bool here;                       /* at this node */
@@ -132,6 +135,11 @@ struct instance {
 	int64_t began_ms;
 	int64_t used_ms;
 	struct retry retry; /* of one that came up, and ended under its work */
+
+	uint64_t sessionless_calls; /* source of work.client for calls without a session */
+	uint64_t
+	    abandoned_client; /* of calls that may still run upstream; CLIENT_UNKNOWN: several */
+	int64_t abandoned_until_ms; /* when those calls are assumed to have stopped */
 };
 
 /* A call at a process. */
@@ -139,6 +147,7 @@ struct work {
 	struct queue link;
 	struct instance *instance;
 	struct call *call;
+	uint64_t client;   /* from instance_identify_client() */
 	uint64_t request;  /* as the server knows it */
 	uint64_t question; /* that its client has now; 0: none */
 	json_t *asks;      /* ... as it was asked; owned */
@@ -232,6 +241,29 @@ void instance_watch(struct instance *r, const char *uri, bool wanted);
 void instance_tick(struct instance *r, int64_t now_ms);
 /* All that there is to do, however it came about. */
 void instance_turn(struct instance *r);
+
+/* server_isolation.c */
+
+#define SERVER_SESSION_REQUIRED \
+	"the upstream requires a session: reconnect with protocol version 2025-11-25 or earlier"
+
+enum {
+	CLIENT_UNKNOWN = 0, /* matches no call */
+	CLIENT_OWNER = 1,   /* the only client of an instance that belongs to a session */
+};
+
+/* Return whether the upstream can serve only clients that have a session. */
+bool server_requires_session(const struct server *s);
+/* Return whether a `state: session` instance has both upstream state and sessionless clients.
+ * Nothing may be sent to such an instance. */
+bool instance_would_share_session(const struct instance *r);
+/* Return a number that is equal only for calls known to come from the same client. */
+uint64_t instance_identify_client(struct instance *r, const struct call *c);
+/* Record that a call ends without a response, so the upstream may still be running it. */
+void work_mark_abandoned(const struct work *w);
+/* Return the client that an upstream request or log message is meant for, or CLIENT_UNKNOWN.
+ * origin is the request that caused the message, or 0 if the transport cannot tell. */
+uint64_t instance_find_recipient(struct instance *r, uint64_t origin);
 
 /* server_calls.c */
 

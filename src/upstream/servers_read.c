@@ -219,16 +219,35 @@ static enum status read_prefix(struct server *s, const json_t *entry, char *why)
 	return s->prefix == NULL ? ST_NOMEM : ST_OK;
 }
 
+bool servers_is_state(const char *text)
+{
+	return strcmp(text, "session") == 0 || strcmp(text, "user") == 0 ||
+	       strcmp(text, "shared") == 0 || strcmp(text, "cluster") == 0;
+}
+
 static enum status read_state(struct server *s, const json_t *entry, char *why)
 {
+	const struct servers_options *options = &s->all->options;
 	const json_t *state = json_object_get(entry, "state");
 	const char *text = json_string_value(state);
 
-	s->common = text != NULL && strcmp(text, "cluster") == 0;
-	s->shared = s->common || (text != NULL && strcmp(text, "shared") == 0);
-	if (state == NULL || s->shared || (text != NULL && strcmp(text, "session") == 0))
-		return ST_OK;
-	return servers_wrong(why, "state must be \"session\", \"shared\" or \"cluster\"", "");
+	if (state == NULL)
+		text = options->default_state == NULL ? "session" : options->default_state;
+	if (text == NULL || !servers_is_state(text))
+		return servers_wrong(
+		    why, "state must be \"session\", \"user\", \"shared\" or \"cluster\"", "");
+	s->per_user = strcmp(text, "user") == 0;
+	s->common = strcmp(text, "cluster") == 0;
+	s->shared = s->common || strcmp(text, "shared") == 0;
+	if (s->per_user && !options->local)
+		return servers_wrong(
+		    why,
+		    "state \"user\" is available only with erlmcp serve and erlmcp stdio, "
+		    "because anonymous clients and holders of mcp_token are not one user. "
+		    "Use \"session\" to isolate clients, or \"shared\" or \"cluster\" to let "
+		    "all of them share an instance",
+		    "");
+	return ST_OK;
 }
 
 /* Servers such as server-filesystem replace their configured directories with the client's roots.

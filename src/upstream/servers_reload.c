@@ -120,7 +120,7 @@ static struct server *find(const struct queue *servers, const struct server *lik
 		struct server *s = CONTAINER_OF(pos, struct server, link);
 
 		if (strcmp(s->name, like->name) == 0 && s->shared == like->shared &&
-		    s->common == like->common)
+		    s->common == like->common && s->per_user == like->per_user)
 			return s;
 	}
 	return NULL;

@@ -15,8 +15,9 @@ struct transport;
 /* Each of these may leave the transport. */
 struct transport_ops {
 	void *arg;
-	/* A message, without the end of its line. */
-	void (*said)(void *arg, const char *line, size_t len);
+	/* A message, without the end of its line. origin is the ID of the request whose HTTP
+	 * response carried it, or 0 if the transport cannot tell. */
+	void (*said)(void *arg, const char *line, size_t len, uint64_t origin);
 	/* The same for people: a line of standard error. */
 	void (*noted)(void *arg, const char *line, size_t len);
 	/* No answer to this request will come, unless it did. undone: the server did not begin it.

@@ -104,7 +104,7 @@ static void act(struct remote *r, const struct mcp_http_action *a)
 {
 	switch (a->type) {
 	case MCP_HTTP_SAYS:
-		r->ops.said(r->ops.arg, (const char *)a->text.at, a->text.len);
+		r->ops.said(r->ops.arg, (const char *)a->text.at, a->text.len, a->origin);
 		break;
 	case MCP_HTTP_LOSES:
 		r->ops.lost(r->ops.arg, a->request, a->why, a->undone);

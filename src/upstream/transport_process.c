@@ -23,7 +23,7 @@ static void on_said(void *arg, const char *line, size_t len)
 {
 	const struct process *p = arg;
 
-	p->ops.said(p->ops.arg, line, len);
+	p->ops.said(p->ops.arg, line, len, 0);
 }
 
 static void on_line(void *arg, const char *line, size_t len)

@@ -69,7 +69,7 @@ def serve_others(balancer, kills, clients):
         with open(expected, "w", encoding="utf-8") as file:
             json.dump(real_servers.answers(folder, entries), file)
         with Gateway(3, **entries).serve(*entries) as lab, balanced(lab, balancer) as url, subprocess.Popen(
-                [NODE, "load.mjs", url, str(clients), expected], cwd=CLIENTS, text=True, stdin=subprocess.PIPE,
+                [NODE, "load.mjs", url, str(clients), expected, "--negotiate"], cwd=CLIENTS, text=True, stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE) as load:
             for number in range(kills):
                 time.sleep(PAUSE_S)

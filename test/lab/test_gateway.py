@@ -114,19 +114,19 @@ def test_what_the_file_says_of_a_server():
 
 def test_official_clients():
     """official clients of both eras: progress, a question, and one process for all requests of a client"""
-    with Gateway(good=python("good")).serve("good") as lab:
-        for version in ("v1", "modern"):
-            client = Client(version, lab.url)
-            assert "good_slow" in client.tools()
-            call = client.call("good_slow")
+    with Gateway(good=python("good", prefix="")).serve("good") as lab, Serve("--state", "user") as local:
+        for version, url in (("v1", lab.url), ("modern", lab.url), ("pinned", local.url)):
+            client = Client(version, url)
+            assert "slow" in client.tools()
+            call = client.call("slow")
             client.wait(lambda event, call=call: event.get("call") == call and event.get("progress") == 3)
             assert client.text(call) == "done"
-            call = client.call("good_greet")
+            call = client.call("greet")
             client.wait(lambda event: "question" in event)
             client.answer(name="Ada")
             assert client.text(call) == "Hello, Ada"
-            assert client.text(client.call("good_remember", word="a")) == "a"
-            assert client.text(client.call("good_remember", word="b")) == "a b"
+            assert client.text(client.call("remember", word="a")) == "a"
+            assert client.text(client.call("remember", word="b")) == "a b"
             client.close()
 
 
@@ -308,10 +308,19 @@ def test_one_command_is_enough():
 
 def test_three_nodes_that_die():
     """each node is killed as `erlmcp serve --nodes 3` tells; official clients that call all the time see no error, nothing is done twice"""
+    kill_nodes_under_load("session", "--negotiate")
+
+
+def test_sessionless_clients_survive_node_failures():
+    """each node of `erlmcp serve --nodes 3 --state user` is killed while half of the clients use 2026-07-28"""
+    kill_nodes_under_load("user", "--no-elicitation")  # prompts of overlapping clients are rejected
+
+
+def kill_nodes_under_load(state, load_option):
     if not os.path.exists(NODE):
         raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
-    with Serve("--nodes", "3") as serve, subprocess.Popen(
-            [NODE, "load.mjs", serve.url, "6"], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+    with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
+            [NODE, "load.mjs", serve.url, "6", load_option], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
         told = iter(serve.stdout.readline, "It starts again by itself, and has all that it had.\n")
         pids = [int(line.split()[2]) for line in told if "kill -9" in line]
         wait_until(serve.lines, 30, "clients call")

@@ -69,7 +69,15 @@ def test_modern_servers():
     servers = {"web": {"url": f"http://127.0.0.1:{web}/mcp"}, "both": {"url": f"http://127.0.0.1:{both}/mcp"},
                "program": {"command": NODE, "args": [MODERN]}}
     with running([NODE, MODERN, str(web)], web), running([NODE, MODERN, str(both), "stateless"], both), Gateway(**servers) as lab:
-        old, new = lab.serve(*servers).talk(), Client("modern", lab.url)
+        check_modern_servers(lab.serve(*servers), "modern", servers)
+        del servers["program"]  # a process per session turns 2026-07-28 off
+        rewrite(lab, **servers)
+        wait_until(lambda: lab.log.grep("program: it is not in the file any more"), 30, "the file is reloaded")
+        check_modern_servers(lab, "pinned", servers)
+
+
+def check_modern_servers(lab, version, servers):
+    with contextlib.closing(lab.talk()) as old, contextlib.closing(Client(version, lab.url)) as new:
         for name in servers:
             assert old.call(f"{name}_greet") == "Hello, Ada"
             assert old.call(f"{name}_echo", message="hi") == "hi"
@@ -81,8 +89,6 @@ def test_modern_servers():
             new.answer(name="Ada")
             assert new.text(call) == "Hello, Ada"
             new.seen.clear()
-        old.close()
-        new.close()
 
 
 def test_tls_through_a_proxy():

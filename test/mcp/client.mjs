@@ -2,7 +2,8 @@
 // call on standard input, {"name": TOOL, "arguments": {...}}, or for a question of a tool, {"answer": {...}};
 // {"cancel": ID} cancels a call, {"list": true} tells the names of all tools. A line for each event on standard output.
 // VERSION: v1, v2 or old, the packages of package.json; sse: old, by the transport of 2024-11-05; modern: v2
-// without a session, where it can. Instead of a URL: a program to be started, and its arguments.
+// without a session, where it can; pinned: v2 with 2026-07-28 only.
+// Instead of a URL: a program to be started, and its arguments.
 import { createInterface } from "node:readline";
 
 const [version, ...target] = process.argv.slice(2);
@@ -32,7 +33,8 @@ async function transport() {
 
 async function connect() {
   const { Client } = await import(old ? `${packages[version]}/index.js` : "@modelcontextprotocol/client");
-  const options = version === "modern" ? { versionNegotiation: { mode: "auto" } } : {};
+  const mode = { modern: "auto", pinned: { pin: "2026-07-28" } }[version];
+  const options = mode ? { versionNegotiation: { mode } } : {};
   const made = new Client({ name: `test-${version}`, version: "1" }, { capabilities: { elicitation: {} }, ...options });
   if (old) made.setRequestHandler((await import(packages[version].replace("/client", "/types.js"))).ElicitRequestSchema, ask);
   else made.setRequestHandler("elicitation/create", ask);

@@ -1,13 +1,16 @@
 // Official clients that call tools without a pause, until standard input ends: load.mjs URL CLIENTS [FILE]. Every other one is
 // of the second SDK, and has no session. The file has calls and what they are answered: [{"params": ..., "result": ...}, ...]. Then one line of JSON: how many calls, and each error that a client saw.
+// --negotiate lets the second SDK fall back to a session. --no-elicitation leaves out the tool that prompts.
 import { readFileSync } from "node:fs";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, parseArgs } from "node:util";
 import { ElicitRequestSchema } from "@modelcontextprotocol/sdk/types.js";
 import { Client as Client2, StreamableHTTPClientTransport as Transport2 } from "@modelcontextprotocol/client";
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 
-const [url, clients, file] = process.argv.slice(2);
+const { values: flags, positionals: [url, clients, file] } = parseArgs({
+  allowPositionals: true, options: { negotiate: { type: "boolean" }, "no-elicitation": { type: "boolean" } } });
+const mode = flags.negotiate ? "auto" : { pin: "2026-07-28" };
 const known = file ? JSON.parse(readFileSync(file)) : null;
 const counts = { known: 0, anew: 0, slow: 0, write: 0, greet: 0, unknown: 0, longest: 0, errors: [], failed: [] };
 let over = false;
@@ -17,7 +20,7 @@ async function connect(number) {
   const info = { name: `load-${number}`, version: "1" };
   const modern = number % 2 === 1;
   const capabilities = { elicitation: {} };
-  const client = modern ? new Client2(info, { capabilities, versionNegotiation: { mode: { pin: "2026-07-28" } } })
+  const client = modern ? new Client2(info, { capabilities, versionNegotiation: { mode } })
     : new Client(info, { capabilities });
   client.setRequestHandler(modern ? "elicitation/create" : ElicitRequestSchema,
     () => ({ action: "accept", content: { name: "load" } }));
@@ -39,7 +42,7 @@ function compare({ params, result }, told) {
 async function work(number) {
   let { client, ask } = await connect(number);
   for (let i = 0; !over; i++) {
-    const name = ["write", "slow", "greet", "slow"][(i + (number >> 1)) % 4];
+    const name = ["write", "slow", flags["no-elicitation"] ? "slow" : "greet", "slow"][(i + (number >> 1)) % 4];
     const line = `${number}-${i}`;
     const since = Date.now();
     try {

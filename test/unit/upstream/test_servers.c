@@ -154,7 +154,7 @@ TEST(mistakes_are_named)
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"env\": {\"K\": 1}}}}",
 	     ": a: a variable in env must be a text: K"},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"state\": \"always\"}}}",
-	     ": a: state must be \"session\", \"shared\" or \"cluster\""},
+	     ": a: state must be \"session\", \"user\", \"shared\" or \"cluster\""},
 	    {"{\"mcpServers\": {\"a\": {\"command\": \"x\", \"tools\": \"read_*\"}}}",
 	     ": a: \"tools\" must be an array of tool name patterns, such as [\"read_*\"]"},
 	};
