@@ -6,4 +6,5 @@ tools/deps.sh tools/packages-browser.txt || {
 	echo "deps: the tests of pages will be skipped" >&2
 	exit 0
 }
+tools/node-deps.sh test/agents # LangChain and Playwright MCP, for the client isolation test
 exec tools/node-deps.sh test/browser

@@ -33,6 +33,7 @@ lab_tests = [
   ['gateway_config', 'gateway', parallel],
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],
+  ['isolation', 'gateway', parallel],
   ['operators', 'gateway', parallel],
   ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],
@@ -58,6 +59,7 @@ lab_tests = [
   ['rescue', 'storage', parallel],
 
   ['incident', 'operations', parallel],
+  ['isolation_browser', 'operations', serial], # this area installs Chromium
   ['metrics', 'operations', serial],
   ['page', 'operations', parallel],
   ['refusals', 'operations', parallel],
