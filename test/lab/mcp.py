@@ -179,4 +179,9 @@ def conform(lab, requirements):
         rotator.kill()
     summary = done.stdout[done.stdout.find("=== SUMMARY"):]
     tap.note(summary)
+    for path in glob.glob(os.path.join(lab.directory, "*", "checks.json")):
+        with open(path, encoding="utf-8") as file:
+            for check in json.load(file):
+                if check["status"] == "FAILURE":
+                    tap.note(f"{check['id']}: {check.get('errorMessage')}")
     assert done.returncode == 0 and ", 0 failed" in summary.split("Total:")[1], summary
