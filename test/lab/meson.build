@@ -24,7 +24,6 @@ parallel = true
 serial = false
 lab_tests = [
   ['gateway', 'core', serial],
-  ['mcp', 'core', serial],
   ['mcp_failures', 'core', serial],
 
   ['calls', 'gateway', parallel],
@@ -34,6 +33,7 @@ lab_tests = [
   ['gateway_http', 'gateway', parallel],
   ['gateway_nodes', 'gateway', serial],
   ['isolation', 'gateway', parallel],
+  ['mcp', 'gateway', serial],
   ['operators', 'gateway', parallel],
   ['retries', 'gateway', serial],
   ['stdio', 'gateway', serial],
