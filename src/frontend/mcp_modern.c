@@ -482,6 +482,26 @@ static void confirm(struct response *r, json_t *root, const struct offer *offer)
 	frontend_session(r->mcp->frontend, &b->ask, &home, MCP_KEYS, 0);
 }
 
+/* Every subscription costs a template lookup and a request to its upstream. */
+static bool subscriptions_within_limits(const struct mcp *m, const json_t *uris)
+{
+	enum { SUBSCRIPTIONS_MAX = 1024 };
+	size_t budget = CATALOG_MATCH_BUDGET;
+	const json_t *uri;
+	size_t i;
+
+	if (json_array_size(uris) > SUBSCRIPTIONS_MAX)
+		return false;
+	json_array_foreach (uris, i, uri) {
+		if (json_string_length(uri) > CATALOG_URI_MAX)
+			return false;
+		if (json_is_string(uri))
+			(void)catalog_match_within(m->config.catalog, json_string_value(uri),
+			                           &budget);
+	}
+	return budget > 0;
+}
+
 static void listen(struct response *r, const struct rpc_message *message)
 {
 	json_t *wanted = json_object_get(message->params, "notifications");
@@ -492,6 +512,12 @@ static void listen(struct response *r, const struct rpc_message *message)
 	if (!json_is_object(wanted)) {
 		response_refuse(r, 200, r->id, RPC_INVALID_PARAMS,
 		                "notifications must say what is wanted");
+		return;
+	}
+	if (!subscriptions_within_limits(r->mcp,
+	                                 json_object_get(wanted, "resourceSubscriptions"))) {
+		response_refuse(r, 200, r->id, RPC_INVALID_PARAMS,
+		                "resourceSubscriptions is too large: send fewer or shorter URIs");
 		return;
 	}
 	r->open = true;

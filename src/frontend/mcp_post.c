@@ -102,6 +102,11 @@ const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_
 		return NULL;
 	if (strlen(name) != json_string_length(json_object_get(params, asked[i].name)))
 		return NULL; /* it goes on behind a NUL */
+	if (asked[i].kind == OFFER_RESOURCE && strlen(name) > CATALOG_URI_MAX) {
+		*ret_code = RPC_INVALID_PARAMS;
+		*ret_why = "uri exceeds the limit of 8192 bytes";
+		return NULL;
+	}
 	if (asked[i].kind == OFFER_RESOURCE)
 		return mcp_resource(m, name);
 	return catalog_find(m->config.catalog, asked[i].kind, name);

@@ -325,39 +325,64 @@ const struct offer *catalog_find(const struct catalog *c, enum offer_kind kind, 
 	return found ? s->items[at] : NULL;
 }
 
-/* NOLINTBEGIN(misc-no-recursion): once for each variable of a pattern */
-static bool fits(const char *pattern, const char *uri)
+/* Length of the literal text before the next {variable}. An unclosed brace is literal text. */
+static size_t literal_length(const char *pattern)
 {
-	while (*pattern != '\0') {
-		const char *end = *pattern == '{' ? strchr(pattern, '}') : NULL;
+	const char *brace = strchr(pattern, '{');
 
-		if (end == NULL) {
-			if (*pattern++ != *uri++)
-				return false;
-			continue;
-		}
-		/* As little as makes the rest fit. */
-		pattern = end + 1;
-		while (*uri != '\0' && *uri != '/') {
-			if (fits(pattern, ++uri))
-				return true;
-		}
-		return false;
-	}
-	return *uri == '\0';
+	return brace != NULL && strchr(brace, '}') != NULL ? (size_t)(brace - pattern)
+	                                                   : strlen(pattern);
 }
 
-/* NOLINTEND(misc-no-recursion) */
+/* Match [uri, end) against a pattern that is empty or starts with a variable.
+ *
+ * No backtracking is needed. A literal that contains a slash can match in only one place. For any
+ * other literal the leftmost match is best, because the next variable absorbs the difference. */
+static bool match_variables(const char *pattern, const char *uri, const char *end)
+{
+	while (*pattern != '\0') {
+		const char *literal = pattern + strcspn(pattern, "}") + 1;
+		const size_t len = literal_length(literal);
+		const char *from;
+		const char *found;
 
-const struct offer *catalog_match(const struct catalog *c, const char *uri)
+		if ((size_t)(end - uri) <= len)
+			return false;
+		pattern = literal + len;
+		from = *pattern == '\0' ? end - len : uri + 1;
+		found = memmem(from, (size_t)(end - from), literal, len);
+		if (found == NULL || memchr(uri, '/', (size_t)(found - uri)) != NULL)
+			return false;
+		uri = found + len;
+	}
+	return uri == end;
+}
+
+const struct offer *catalog_match_within(const struct catalog *c, const char *uri, size_t *budget)
 {
 	const struct offers *s = &c->offers[OFFER_TEMPLATE];
+	const size_t len = strnlen(uri, CATALOG_URI_MAX + 1);
 
-	for (size_t i = 0; i < s->n; i++) {
-		if (fits(s->items[i]->name, uri))
+	if (len > CATALOG_URI_MAX)
+		return NULL;
+	for (size_t i = 0; i<s->n && * budget> 0; i++) {
+		const char *pattern = s->items[i]->name;
+		const size_t prefix = literal_length(pattern);
+		const bool candidate = strncmp(pattern, uri, prefix) == 0;
+		const size_t cost = candidate ? strlen(pattern) + len : prefix;
+
+		*budget -= cost < *budget ? cost : *budget;
+		if (candidate && match_variables(pattern + prefix, uri + prefix, uri + len))
 			return s->items[i];
 	}
 	return NULL;
+}
+
+const struct offer *catalog_match(const struct catalog *c, const char *uri)
+{
+	size_t budget = CATALOG_MATCH_BUDGET;
+
+	return catalog_match_within(c, uri, &budget);
 }
 
 bool catalog_lists(const char *method, enum offer_kind *ret)

@@ -29,6 +29,10 @@ enum {
 	OFFERS_MAX = 4096, /* of a kind */
 	OFFERS_PAGE = 100, /* of them told at a time */
 	OFFER_NAME_MAX = 1024,
+	/* Bytes in a requested URI. RFC 9110, 4.1 recommends supporting at least 8,000. */
+	CATALOG_URI_MAX = 8192,
+	/* Bytes of templates and URIs that may be compared on behalf of one message. */
+	CATALOG_MATCH_BUDGET = 4 << 20,
 };
 
 struct offer {
@@ -86,7 +90,13 @@ void offer_release(const struct offer *o); /* works on NULL */
 
 /* NULL: there is none. */
 const struct offer *catalog_find(const struct catalog *c, enum offer_kind kind, const char *name);
-/* The first template that fits, RFC 6570 level 1: {name} stands for anything without a slash. */
+/* Return the first template that matches uri (RFC 6570 level 1: {name} matches one or more bytes
+ * other than a slash), or NULL. A URI longer than CATALOG_URI_MAX never matches.
+ *
+ * The bytes compared are subtracted from *budget, and the search stops when it reaches 0. All URIs
+ * of one message share a budget that starts at CATALOG_MATCH_BUDGET. */
+const struct offer *catalog_match_within(const struct catalog *c, const char *uri, size_t *budget);
+/* catalog_match_within() with a full budget, for a message that has a single URI. */
 const struct offer *catalog_match(const struct catalog *c, const char *uri);
 
 /* The result of tools/list and so on, behind cursor (NULL: from the first). ST_INVALID: the cursor

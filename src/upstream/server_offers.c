@@ -99,19 +99,32 @@ static void fill(struct server *s, enum offer_kind kind, json_t *list)
 void server_hide(struct server *s, json_t *resources)
 {
 	const struct catalog *c = s->all->catalog;
-	json_t *entry;
-	size_t i;
+	const size_t n = json_array_size(resources);
+	size_t budget = CATALOG_MATCH_BUDGET;
 
 	if (s->hidden == NULL)
 		s->hidden = json_array();
-	json_array_foreach (resources, i, entry) {
-		const char *uri = json_string_value(json_object_get(entry, "uri"));
+	/* The catalog cannot hold more than OFFERS_MAX, and the newest entries are kept. */
+	for (size_t i = n > OFFERS_MAX ? n - OFFERS_MAX : 0; i < n; i++) {
+		const char *uri =
+		    json_string_value(json_object_get(json_array_get(resources, i), "uri"));
+		json_t *entry;
 
-		if (uri == NULL || catalog_find(c, OFFER_RESOURCE, uri) != NULL ||
-		    catalog_match(c, uri) != NULL)
+		if (uri == NULL || strlen(uri) > OFFER_NAME_MAX ||
+		    catalog_find(c, OFFER_RESOURCE, uri) != NULL ||
+		    catalog_match_within(c, uri, &budget) != NULL)
 			continue;
-		(void)json_array_append(s->hidden, entry);
+		/* The URI might belong to another upstream's template that was not compared. */
+		if (budget == 0) {
+			server_log(s, SERVERS_WARNING,
+			           "ignoring %zu resource links: template matching limit reached",
+			           n - i);
+			break;
+		}
+		/* Routing needs only the URI; the rest of a link can be megabytes. */
+		entry = json_pack("{s:s}", "uri", uri);
 		(void)add_offer(s, OFFER_RESOURCE, entry, true);
+		(void)json_array_append_new(s->hidden, entry);
 	}
 	if (json_array_size(s->hidden) <= SERVER_HIDDEN_MAX)
 		return;

@@ -1,6 +1,7 @@
 /* What clients find: in order, in pages, by name and by template. */
 #include "mcp/catalog.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -85,6 +86,41 @@ TEST(a_resource_is_found_by_its_template)
 	catalog_free(c);
 }
 
+/* The nth string over a four-letter alphabet, shortest first. */
+static void nth_string(unsigned n, const char *const alphabet[4], char ret[32])
+{
+	ret[0] = '\0';
+	for (; n > 0; n = (n - 1) / 4)
+		ret = stpcpy(ret, alphabet[(n - 1) % 4]);
+}
+
+TEST(template_matching_agrees_with_fnmatch)
+{
+	enum { STRINGS = 1365 }; /* all with up to five letters */
+	static const char *const templates[] = {"a", "b", "/", "{v}"};
+	static const char *const globs[] = {"a", "b", "/", "?*"};
+	static const char *const uris[] = {"a", "b", "/", "ab"};
+	char why[SCHEMA_WHY_MAX];
+	char pattern[32];
+	char text[64];
+	struct catalog *c;
+
+	for (unsigned i = 1; i < STRINGS; i++) {
+		nth_string(i, templates, pattern);
+		(void)snprintf(text, sizeof text, "{\"uriTemplate\":\"%s\"}", pattern);
+		assert_int_equal(catalog_new(&c), ST_OK);
+		assert_int_equal(add(c, OFFER_TEMPLATE, text, why), ST_OK);
+		nth_string(i, globs, pattern);
+		for (unsigned j = 0; j < STRINGS; j++) {
+			nth_string(j, uris, text);
+			if ((catalog_match(c, text) != NULL) !=
+			    (fnmatch(pattern, text, FNM_PATHNAME) == 0))
+				fail_msg("pattern %s, URI %s", pattern, text);
+		}
+		catalog_free(c);
+	}
+}
+
 TEST(what_is_wrong_with_an_offer_is_named)
 {
 	char why[SCHEMA_WHY_MAX];
@@ -156,6 +192,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(lists_are_in_order_and_come_in_pages),
 	    cmocka_unit_test(a_resource_is_found_by_its_template),
+	    cmocka_unit_test(template_matching_agrees_with_fnmatch),
 	    cmocka_unit_test(what_is_wrong_with_an_offer_is_named),
 	    cmocka_unit_test(members_that_clients_would_refuse_are_refused),
 	    cmocka_unit_test(what_a_provider_takes_back_stays_with_who_holds_it),
