@@ -10,7 +10,15 @@
 
 #include "mcp/schema_rules.h"
 
-enum { PATTERN_STEPS_MAX = 100000 }; /* a pattern that takes more does not match */
+/* One unit of work is roughly the cost of scanning one byte. The budget grows with the size of the
+ * value, so that large arguments pass and a batch of small ones stays cheap. */
+enum {
+	WORK_BASE = 2 << 20,
+	WORK_PER_BYTE = 16,
+	WORK_MAX = 128 << 20,
+	WORK_PER_PATTERN_ITEM = 4,
+	PATTERN_STEPS_MAX = 100000, /* per start position; bounds PCRE2's backtracking memory */
+};
 
 struct pattern {
 	const char *text; /* the schema's */
@@ -39,8 +47,9 @@ static enum status add_pattern(struct schema *s, const char *text, char *why)
 		return ST_INVALID;
 	}
 	code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
-	                     PCRE2_UTF | PCRE2_UCP | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_BSUX, &error,
-	                     &at, NULL);
+	                     PCRE2_UTF | PCRE2_UCP | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_BSUX |
+	                         PCRE2_AUTO_CALLOUT,
+	                     &error, &at, NULL);
 	if (code == NULL) {
 		(void)pcre2_get_error_message(error, reason, sizeof reason);
 		(void)snprintf(why, SCHEMA_WHY_MAX, "pattern \"%.200s\": %s", text,
@@ -224,14 +233,61 @@ json_t *check_target(const struct check *c, const char *ref)
 	return find_target(c->schema, ref);
 }
 
-bool check_pattern(const struct check *c, const char *pattern, const char *text, size_t len)
+bool check_charge(struct check *c, size_t work)
+{
+	if (work > c->work_left)
+		c->exhausted = true;
+	else
+		c->work_left -= work;
+	return !c->exhausted;
+}
+
+struct match_progress {
+	struct check *check;
+	size_t position;         /* in the subject, at the previous callout */
+	uint32_t backreferences; /* nonzero if the pattern has any */
+};
+
+/* PCRE2 calls this before each pattern item. Its own match limit is not enough: it restarts at
+ * every start position and does not count the characters that a repeat consumes. */
+static int charge_pattern_item(pcre2_callout_block *block, void *arg)
+{
+	struct match_progress *p = arg;
+	size_t work = WORK_PER_PATTERN_ITEM;
+
+	if (block->current_position > p->position)
+		work += block->current_position - p->position;
+	p->position = block->current_position;
+	/* A failing backreference compares captured text without advancing. */
+	for (size_t i = 1; i <= p->backreferences && i < block->capture_top; i++)
+		work += block->offset_vector[2 * i + 1] - block->offset_vector[2 * i];
+	return check_charge(p->check, work) ? 0 : PCRE2_ERROR_CALLOUT;
+}
+
+static bool match_pattern(struct check *c, const pcre2_code *code, const char *text, size_t len)
+{
+	const struct schema *s = c->schema;
+	struct match_progress progress = {.check = c};
+	int result;
+
+	if (!check_charge(c, CHECK_WORK_PER_VALUE + len))
+		return false;
+	(void)pcre2_pattern_info(code, PCRE2_INFO_BACKREFMAX, &progress.backreferences);
+	(void)pcre2_set_callout(s->limits, charge_pattern_item, &progress);
+	result = pcre2_match(code, (PCRE2_SPTR)text, len, 0, 0, s->match, s->limits);
+	/* An aborted match is not a mismatch, which "not" would turn into success. */
+	if (result < 0 && result != PCRE2_ERROR_NOMATCH)
+		c->exhausted = true;
+	return result >= 0;
+}
+
+bool check_pattern(struct check *c, const char *pattern, const char *text, size_t len)
 {
 	const struct schema *s = c->schema;
 
 	for (size_t i = 0; i < s->n_patterns; i++) {
 		if (strcmp(s->patterns[i].text, pattern) == 0)
-			return pcre2_match(s->patterns[i].code, (PCRE2_SPTR)text, len, 0, 0,
-			                   s->match, s->limits) >= 0;
+			return match_pattern(c, s->patterns[i].code, text, len);
 	}
 	return true; /* where no pattern belongs */
 }
@@ -261,7 +317,7 @@ bool check_fails(struct check *c, const struct spot *at, const char *fmt, ...)
 	size_t used;
 	va_list args;
 
-	if (c->quiet > 0 || c->full)
+	if (c->quiet > 0 || c->exhausted)
 		return false;
 	used = put_spot(at, c->why, 0);
 	used += (size_t)snprintf(c->why + used, SCHEMA_WHY_MAX - used, "%s", used > 0 ? ": " : "");
@@ -281,19 +337,11 @@ bool check_quietly(struct check *c, const struct spot *at, json_t *schema, json_
 	return keeps;
 }
 
-/* Too much to look at is a failure, whatever it is part of. */
-static bool is_too_much(struct check *c, const struct spot *at)
+bool check_step(struct check *c)
 {
-	const unsigned quiet = c->quiet;
-
-	if (++c->steps < SCHEMA_STEPS_MAX && c->depth < SCHEMA_DEPTH_MAX)
-		return false;
-	c->steps = SCHEMA_STEPS_MAX;
-	c->quiet = 0;
-	(void)check_fails(c, at, "too much to check");
-	c->full = true;
-	c->quiet = quiet;
-	return true;
+	if (++c->steps >= SCHEMA_STEPS_MAX || c->depth >= SCHEMA_DEPTH_MAX)
+		c->exhausted = true;
+	return !c->exhausted;
 }
 
 bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t *value)
@@ -302,6 +350,8 @@ bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t 
 	bool keeps = true;
 	json_t *says;
 
+	if (!check_charge(c, CHECK_WORK_PER_VALUE))
+		return false;
 	if (json_is_false(schema))
 		return check_fails(c, at, "must not be there");
 	c->depth++;
@@ -310,7 +360,7 @@ bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t 
 
 		if (rule == NULL || rule->keeps == NULL)
 			continue;
-		if (is_too_much(c, at) || !rule->keeps(c, at, says, schema, value)) {
+		if (!check_step(c) || !rule->keeps(c, at, says, schema, value)) {
 			keeps = false;
 			break;
 		}
@@ -319,11 +369,34 @@ bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t 
 	return keeps;
 }
 
+/* NOLINTBEGIN(misc-no-recursion): the parser limits the depth */
+/* Work needed for one pass over a value. */
+static size_t value_size(json_t *value)
+{
+	size_t size = CHECK_WORK_PER_VALUE + json_string_length(value);
+	const char *key;
+	json_t *part;
+	size_t i;
+
+	json_array_foreach (value, i, part)
+		size += value_size(part);
+	json_object_foreach (value, key, part)
+		size += strlen(key) + value_size(part);
+	return size;
+}
+
+/* NOLINTEND(misc-no-recursion) */
+
 bool schema_check(struct schema *s, json_t *value, char why[SCHEMA_WHY_MAX])
 {
-	struct check c = {.schema = s, .why = why};
+	const size_t work = WORK_BASE + WORK_PER_BYTE * value_size(value);
+	struct check c = {.schema = s, .why = why, .work_left = work < WORK_MAX ? work : WORK_MAX};
 	const struct spot root = {.outer = NULL};
+	bool valid;
 
 	why[0] = '\0';
-	return check_value(&c, &root, s->text, value) && c.steps < SCHEMA_STEPS_MAX;
+	valid = check_value(&c, &root, s->text, value);
+	if (c.exhausted)
+		(void)snprintf(why, SCHEMA_WHY_MAX, "schema validation exceeded its work limit");
+	return valid && !c.exhausted;
 }

@@ -27,7 +27,9 @@ CHECKED enum status schema_new(json_t *text, struct schema **ret, char why[SCHEM
 void schema_free(struct schema *s);
 
 /* Does the value keep to the schema? Else why has the place in the value and the rule, such as
- * "/lines/2/width: must be at least 1". From one thread at a time. */
+ * "/lines/2/width: must be at least 1". From one thread at a time.
+ *
+ * All keywords and patterns share one work budget. A value that exhausts it is invalid. */
 bool schema_check(struct schema *s, json_t *value, char why[SCHEMA_WHY_MAX]);
 
 #endif

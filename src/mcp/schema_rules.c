@@ -64,35 +64,43 @@ static bool is_same_number(const json_t *a, const json_t *b)
 	           : json_number_value(a) == json_number_value(b);
 }
 
-static bool is_equal(json_t *a, json_t *b);
+static bool is_equal(struct check *c, json_t *a, json_t *b);
 
-static bool has_equal_parts(json_t *a, json_t *b)
+static bool has_equal_parts(struct check *c, json_t *a, json_t *b)
 {
 	const char *key;
 	json_t *part;
 	size_t i;
 
 	json_array_foreach (a, i, part) {
-		if (i >= json_array_size(b) || !is_equal(part, json_array_get(b, i)))
+		if (i >= json_array_size(b) || !check_charge(c, CHECK_WORK_PER_VALUE) ||
+		    !is_equal(c, part, json_array_get(b, i)))
 			return false;
 	}
 	json_object_foreach (a, key, part) {
 		json_t *other = json_object_get(b, key);
 
-		if (other == NULL || !is_equal(part, other))
+		if (!check_charge(c, CHECK_WORK_PER_VALUE + strlen(key)) || other == NULL ||
+		    !is_equal(c, part, other))
 			return false;
 	}
 	return json_array_size(a) == json_array_size(b) &&
 	       json_object_size(a) == json_object_size(b);
 }
 
-static bool is_equal(json_t *a, json_t *b)
+static bool is_equal(struct check *c, json_t *a, json_t *b)
 {
+	enum { BYTES_PER_UNIT = 32 }; /* memcmp() is that much faster than a scan */
+	const size_t len =
+	    json_string_length(a) == json_string_length(b) ? json_string_length(a) : 0;
+
+	if (!check_charge(c, 1 + len / BYTES_PER_UNIT))
+		return false;
 	if (json_is_number(a) && json_is_number(b))
 		return is_same_number(a, b);
 	if (json_typeof(a) != json_typeof(b))
 		return false;
-	return json_is_array(a) || json_is_object(a) ? has_equal_parts(a, b)
+	return json_is_array(a) || json_is_object(a) ? has_equal_parts(c, a, b)
 	                                             : json_equal(a, b) == 1;
 }
 
@@ -107,7 +115,7 @@ static bool keeps_enum(struct check *c, const struct spot *at, json_t *says, jso
 
 	(void)schema;
 	json_array_foreach (says, i, one) {
-		if (is_equal(one, value))
+		if (is_equal(c, one, value))
 			return true;
 	}
 	if (c->quiet > 0)
@@ -122,7 +130,8 @@ static bool keeps_const(struct check *c, const struct spot *at, json_t *says, js
                         json_t *value)
 {
 	(void)schema;
-	return is_equal(says, value) || check_fails(c, at, "must be the one value that is allowed");
+	return is_equal(c, says, value) ||
+	       check_fails(c, at, "must be the one value that is allowed");
 }
 
 /* --- Numbers ------------------------------------------------------------------------------ */
@@ -209,12 +218,13 @@ static bool has_size(struct check *c, const struct spot *at, const json_t *says,
 	                   what + 1);
 }
 
-#define SIZE(name, kind, size, what)                                                           \
-	static bool name(struct check *c, const struct spot *at, json_t *says, json_t *schema, \
-	                 json_t *value)                                                        \
-	{                                                                                      \
-		(void)schema;                                                                  \
-		return !json_is_##kind(value) || has_size(c, at, says, size(value), what);     \
+#define SIZE(name, kind, size, what)                                                            \
+	static bool name(struct check *c, const struct spot *at, json_t *says, json_t *schema,  \
+	                 json_t *value)                                                         \
+	{                                                                                       \
+		(void)schema;                                                                   \
+		return !json_is_##kind(value) || (check_charge(c, json_string_length(value)) && \
+		                                  has_size(c, at, says, size(value), what));    \
 	}
 SIZE(keeps_min_length, string, length_of, "+characters")
 SIZE(keeps_max_length, string, length_of, "-characters")
@@ -299,9 +309,9 @@ static bool keeps_unique(struct check *c, const struct spot *at, json_t *says, j
 		return true;
 	for (size_t i = 0; i < json_array_size(value); i++) {
 		for (size_t j = 0; j < i; j++) {
-			if (++c->steps >= SCHEMA_STEPS_MAX)
-				return check_fails(c, at, "too much to check");
-			if (is_equal(json_array_get(value, i), json_array_get(value, j)))
+			if (!check_step(c))
+				return false;
+			if (is_equal(c, json_array_get(value, i), json_array_get(value, j)))
 				return check_fails(c, at, "items %zu and %zu are the same", j, i);
 		}
 	}
@@ -356,6 +366,8 @@ static bool keeps_patterns(struct check *c, const struct spot *at, json_t *says,
 		json_object_foreach (value, name, property) {
 			const struct spot inner = {.outer = at, .key = name};
 
+			if (c->exhausted)
+				return false;
 			if (check_pattern(c, pattern, name, strlen(name)) &&
 			    !check_value(c, &inner, one, property))
 				return false;
@@ -364,7 +376,7 @@ static bool keeps_patterns(struct check *c, const struct spot *at, json_t *says,
 	return true;
 }
 
-static bool is_named(const struct check *c, json_t *schema, const char *name)
+static bool is_named(struct check *c, json_t *schema, const char *name)
 {
 	const char *pattern;
 	json_t *one;
@@ -387,6 +399,8 @@ static bool keeps_additional(struct check *c, const struct spot *at, json_t *say
 	json_object_foreach (value, name, property) {
 		const struct spot inner = {.outer = at, .key = name};
 
+		if (!check_charge(c, CHECK_WORK_PER_VALUE + strlen(name)))
+			return false;
 		if (is_named(c, schema, name))
 			continue;
 		if (json_is_false(says))
@@ -408,7 +422,8 @@ static bool keeps_names(struct check *c, const struct spot *at, json_t *says, js
 	json_object_foreach (value, name, property) {
 		json_t *text = json_string(name);
 
-		keeps = keeps && text != NULL && check_quietly(c, at, says, text);
+		keeps = text != NULL && check_charge(c, strlen(name)) &&
+		        check_quietly(c, at, says, text);
 		json_decref(text);
 		if (!keeps)
 			return check_fails(c, at, "must not have a property named %.200s", name);

@@ -21,9 +21,10 @@ struct check {
 	struct schema *schema;
 	unsigned steps; /* taken */
 	unsigned depth;
-	bool full;      /* there was too much of them: nothing else is told */
-	unsigned quiet; /* > 0: in a part whose failure decides nothing yet */
-	char *why;      /* SCHEMA_WHY_MAX bytes */
+	size_t work_left; /* see check_charge() */
+	bool exhausted;   /* a limit was reached: the whole validation fails */
+	unsigned quiet;   /* > 0: in a part whose failure decides nothing yet */
+	char *why;        /* SCHEMA_WHY_MAX bytes */
 };
 
 /* What a keyword holds, for a walk over all schemas within a schema. */
@@ -42,6 +43,13 @@ const struct rule *rule_of(const char *keyword);
 
 /* Back in schema.c: */
 
+enum { CHECK_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
+
+/* Charge work that depends on the size of the value, in bytes scanned, to the validation's budget.
+ * Returns false once any limit has been reached. */
+bool check_charge(struct check *c, size_t work);
+/* Count one of SCHEMA_STEPS_MAX steps. Returns false once any limit has been reached. */
+bool check_step(struct check *c);
 /* Check a part of the value, against a part of the schema. */
 bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t *value);
 /* The same, and nothing is told when it fails. */
@@ -50,7 +58,7 @@ bool check_quietly(struct check *c, const struct spot *at, json_t *schema, json_
 bool check_fails(struct check *c, const struct spot *at, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 /* Does a text match a pattern of the schema? */
-bool check_pattern(const struct check *c, const char *pattern, const char *text, size_t len);
+bool check_pattern(struct check *c, const char *pattern, const char *text, size_t len);
 /* Where a $ref leads; NULL: nowhere. */
 json_t *check_target(const struct check *c, const char *ref);
 

@@ -52,6 +52,8 @@ TEST(a_reason_has_place_and_rule)
 	           "fits several of the forms of which it must have one");
 }
 
+static const char over_budget[] = "schema validation exceeded its work limit";
+
 TEST(a_schema_may_refer_to_itself)
 {
 	static const char tree[] = "{\"properties\":{\"left\":{\"$ref\":\"#\"},\"v\":{\"$ref\":"
@@ -59,14 +61,20 @@ TEST(a_schema_may_refer_to_itself)
 
 	assert_why(tree, "{\"left\":{\"left\":{\"v\":1}}}", "");
 	assert_why(tree, "{\"left\":{\"left\":{\"v\":\"x\"}}}", "/left/left/v: must be an integer");
-	assert_why("{\"$ref\":\"#\"}", "1", "too much to check");
-	assert_why("{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#\"}]}", "1", "too much to check");
+	assert_why("{\"$ref\":\"#\"}", "1", over_budget);
+	assert_why("{\"anyOf\":[{\"$ref\":\"#\"},{\"$ref\":\"#\"}]}", "1", over_budget);
 }
 
 TEST(a_pattern_that_takes_too_long_does_not_match)
 {
 	assert_why("{\"pattern\":\"^(a+)+$\"}",
-	           "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", "must match ^(a+)+$");
+	           "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
+}
+
+TEST(an_aborted_match_is_not_a_mismatch)
+{
+	assert_why("{\"not\":{\"pattern\":\"^(a+)+$|b\"}}",
+	           "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
 }
 
 TEST(what_is_wrong_with_a_schema_is_named)
@@ -99,6 +107,7 @@ int main(void)
 	    cmocka_unit_test(a_reason_has_place_and_rule),
 	    cmocka_unit_test(a_schema_may_refer_to_itself),
 	    cmocka_unit_test(a_pattern_that_takes_too_long_does_not_match),
+	    cmocka_unit_test(an_aborted_match_is_not_a_mismatch),
 	    cmocka_unit_test(what_is_wrong_with_a_schema_is_named),
 	};
 
