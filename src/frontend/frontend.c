@@ -100,10 +100,10 @@ static void on_head(void *arg, uint64_t connection, const struct http_head *head
 {
 	const struct route *r = route_of(head);
 
-	if (r != NULL && r->verbs & 1U << head->verb)
-		*ret = r->terms;
-	else
+	if (r == NULL || (r->verbs & 1U << head->verb) == 0)
 		route_refuse(arg, connection, r);
+	else if (r->admit == NULL || r->admit(arg, connection, head))
+		*ret = r->terms;
 }
 
 static void on_request(void *arg, uint64_t connection, const struct http_request *q)

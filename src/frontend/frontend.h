@@ -92,6 +92,9 @@ struct route {
 	struct http_terms terms;
 	/* Answer now or later: frontend_answer(), frontend_begin(). */
 	void (*request)(struct frontend *f, uint64_t connection, const struct http_request *q);
+	/* Authenticate a request from its headers, before any of the body is buffered. Returns
+	 * false after sending the response. NULL admits every request. */
+	bool (*admit)(struct frontend *f, uint64_t connection, const struct http_head *head);
 };
 /* The last one has no path. */
 extern const struct route frontend_routes[];

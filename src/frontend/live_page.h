@@ -25,11 +25,11 @@ void live_file(struct frontend *f, uint64_t connection, const struct http_reques
 void live_events(struct frontend *f, uint64_t connection, const struct http_request *q);
 
 #define LIVE_FOLDER "/page/"
-#define LIVE_ROUTES                                                                       \
-	{"/", "the cluster at a glance, for a browser", PROBE_VERBS, {0}, live_file},     \
-	    {LIVE_FOLDER "events", NULL, 1U << VERB_GET, {.is_long = true}, live_events}, \
-	{                                                                                 \
-		LIVE_FOLDER, NULL, PROBE_VERBS, {0}, live_file                            \
+#define LIVE_ROUTES                                                                             \
+	{"/", "the cluster at a glance, for a browser", PROBE_VERBS, {0}, live_file, NULL},     \
+	    {LIVE_FOLDER "events", NULL, 1U << VERB_GET, {.is_long = true}, live_events, NULL}, \
+	{                                                                                       \
+		LIVE_FOLDER, NULL, PROBE_VERBS, {0}, live_file, NULL                            \
 	}
 
 #endif

@@ -228,7 +228,7 @@ json_t *mcp_offers(const struct mcp *m)
 	return catalog_names(m->config.catalog, false);
 }
 
-void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q)
+bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct mcp *m = frontend_mcp(f);
 	char principal[MCP_PRINCIPAL_MAX];
@@ -237,8 +237,17 @@ void mcp_request(struct frontend *f, uint64_t connection, const struct http_requ
 		struct http_answer none = {.code = 404};
 
 		frontend_answer(f, connection, &none);
-		return;
+		return false;
 	}
+	return mcp_guard(m, connection, head, principal);
+}
+
+void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	struct mcp *m = frontend_mcp(f);
+	char principal[MCP_PRINCIPAL_MAX];
+
+	/* No state is kept between the headers and the body, so derive the principal again. */
 	if (!mcp_guard(m, connection, &q->head, principal))
 		return;
 	if (q->head.verb == VERB_POST)

@@ -61,25 +61,29 @@ enum mcp_entry mcp_entry(const struct mcp *m, uint64_t connection, const struct 
 /* Names of what clients find in lists, as catalog_names() has them. */
 json_t *mcp_offers(const struct mcp *m);
 
-/* The routes. */
+/* route.admit for the MCP paths: checks the peer address, Host, Origin and token. */
+bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *head);
+/* route.request for the MCP paths, for requests that mcp_admit() accepted. */
 void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q);
 
 enum { MCP_BODY_MAX = 16 << 20 }; /* of a request: a large text and what is around it */
 #define MCP_OLD_PATH "/sse"
-#define MCP_ROUTES                                                                  \
-	{"/mcp",                                                                    \
-	 "Model Context Protocol",                                                  \
-	 1U << VERB_GET | 1U << VERB_POST | 1U << VERB_DELETE | 1U << VERB_OPTIONS, \
-	 {.body_max = MCP_BODY_MAX, .is_long = true},                               \
-	 mcp_request},                                                              \
-	    {MCP_OLD_PATH,                                                          \
-	     "... as clients of 2024-11-05 speak it",                               \
-	     1U << VERB_GET | 1U << VERB_OPTIONS,                                   \
-	     {.is_long = true},                                                     \
-	     mcp_request},                                                          \
-	{                                                                           \
-		MCP_OLD_PATH "/", NULL, 1U << VERB_POST | 1U << VERB_OPTIONS,       \
-		    {.body_max = MCP_BODY_MAX, .is_long = true}, mcp_request        \
+#define MCP_ROUTES                                                                      \
+	{"/mcp",                                                                        \
+	 "Model Context Protocol",                                                      \
+	 1U << VERB_GET | 1U << VERB_POST | 1U << VERB_DELETE | 1U << VERB_OPTIONS,     \
+	 {.body_max = MCP_BODY_MAX, .is_long = true},                                   \
+	 mcp_request,                                                                   \
+	 mcp_admit},                                                                    \
+	    {MCP_OLD_PATH,                                                              \
+	     "... as clients of 2024-11-05 speak it",                                   \
+	     1U << VERB_GET | 1U << VERB_OPTIONS,                                       \
+	     {.is_long = true},                                                         \
+	     mcp_request,                                                               \
+	     mcp_admit},                                                                \
+	{                                                                               \
+		MCP_OLD_PATH "/", NULL, 1U << VERB_POST | 1U << VERB_OPTIONS,           \
+		    {.body_max = MCP_BODY_MAX, .is_long = true}, mcp_request, mcp_admit \
 	}
 
 #endif

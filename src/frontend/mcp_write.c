@@ -151,6 +151,21 @@ void mcp_make_session(struct mcp *m, struct state_call *call, const char *protoc
 	                            .ttl_ms = MCP_HOME_MS});
 }
 
+/* Capabilities are replicated for the life of the session, so both transports limit their size.
+ * Returns false after sending the error. */
+static bool check_capabilities(struct mcp *m, uint64_t connection,
+                               const struct rpc_message *message)
+{
+	const json_t *capabilities = json_object_get(message->params, "capabilities");
+
+	if (json_dumpb(capabilities, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY) <=
+	    SESSION_CAPABILITIES_MAX)
+		return true;
+	mcp_refuse(m, connection, 400, message->id, RPC_INVALID_PARAMS,
+	           "initialize: capabilities exceed the limit of 4096 bytes");
+	return false;
+}
+
 void mcp_initialize(struct mcp *m, uint64_t connection, const struct rpc_message *message,
                     const char *principal)
 {
@@ -164,6 +179,8 @@ void mcp_initialize(struct mcp *m, uint64_t connection, const struct rpc_message
 		           "initialize needs protocolVersion and capabilities");
 		return;
 	}
+	if (!check_capabilities(m, connection, message))
+		return;
 	memcpy(session.bytes, random, sizeof session.bytes);
 	w = write_new(m, connection, &session, message->id);
 	if (w == NULL)
@@ -218,10 +235,14 @@ void mcp_introduce(struct mcp *m, uint64_t connection, const struct mcp_session 
 {
 	const struct command_key key = {.bytes = (const uint8_t *)MCP_KEY_CLIENT,
 	                                .len = sizeof MCP_KEY_CLIENT - 1};
-	struct write *w = write_new(m, connection, &s->id, message->id);
-	json_t *hello = mcp_greet(m, s->version);
 	struct buf abilities;
+	struct write *w;
+	json_t *hello;
 
+	if (!check_capabilities(m, connection, message))
+		return;
+	w = write_new(m, connection, &s->id, message->id);
+	hello = mcp_greet(m, s->version);
 	if (w != NULL) {
 		buf_reset(&w->text);
 		rpc_put_value(&w->text, hello);

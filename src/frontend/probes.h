@@ -28,17 +28,14 @@ void probe_metrics(struct frontend *f, uint64_t connection, const struct http_re
 
 /* The routes to them, for every table. */
 #define PROBE_VERBS (1U << VERB_GET | 1U << VERB_HEAD)
-#define PROBE_ROUTES                                                                        \
-	{"/metrics", "figures for Prometheus", PROBE_VERBS, {0}, probe_metrics},            \
-	    {"/livez", "200: the node is alive", PROBE_VERBS, {0}, probe_livez},            \
-	    {"/readyz",                                                                     \
-	     "200: this node serves; 503: it does not",                                     \
-	     PROBE_VERBS,                                                                   \
-	     {0},                                                                           \
-	     probe_readyz},                                                                 \
-	{                                                                                   \
-		"/health", "the verdict as JSON, with reason and remedy", PROBE_VERBS, {0}, \
-		    probe_health                                                            \
+#define PROBE_ROUTES                                                                               \
+	{"/metrics", "figures for Prometheus", PROBE_VERBS, {0}, probe_metrics, NULL},             \
+	    {"/livez", "200: the node is alive", PROBE_VERBS, {0}, probe_livez, NULL},             \
+	    {"/readyz", "200: this node serves; 503: it does not", PROBE_VERBS, {0}, probe_readyz, \
+	     NULL},                                                                                \
+	{                                                                                          \
+		"/health", "the verdict as JSON, with reason and remedy", PROBE_VERBS, {0},        \
+		    probe_health, NULL                                                             \
 	}
 
 #endif

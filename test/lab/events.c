@@ -201,6 +201,7 @@ const struct route frontend_routes[] = {
      "events of a session",
      1U << VERB_GET | 1U << VERB_POST,
      {.body_max = EVENT_MAX, .is_long = true},
-     on_request},
+     on_request,
+     NULL},
     {.path = NULL},
 };

@@ -45,7 +45,7 @@ static void append_all(struct frontend *f, uint64_t connection, const struct htt
 }
 
 const struct route frontend_routes[] = {
-    PROBE_ROUTES, {"/append", NULL, 1U << VERB_GET, {0}, append_all}, {.path = NULL}};
+    PROBE_ROUTES, {"/append", NULL, 1U << VERB_GET, {0}, append_all, NULL}, {.path = NULL}};
 
 static atomic_int_fast64_t time_us;
 static atomic_uint looks; /* at the clock */
