@@ -214,7 +214,7 @@ static void take_line(struct bridge *b, struct bytes_view text)
 		text.len--;
 	if (text.len == 0)
 		return;
-	root = rpc_parse(text.at, text.len, why);
+	root = rpc_parse_trusted(text.at, text.len, why);
 	if (root == NULL)
 		refuse_line(b, NULL, RPC_PARSE_ERROR, why);
 	else if (json_is_array(root))

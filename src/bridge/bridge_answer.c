@@ -40,7 +40,7 @@ static bool take_message(struct bridge *b, struct operation *op, struct bytes_vi
 	struct rpc_message message;
 	const char *rule = "";
 	char why[RPC_WHY_MAX];
-	json_t *root = rpc_parse(text.at, text.len, why);
+	json_t *root = rpc_parse_trusted(text.at, text.len, why);
 	bool goes_on = true;
 
 	if (root == NULL || rpc_read(root, &message, &rule) != ST_OK) {
@@ -134,7 +134,7 @@ static const char *remedy(unsigned code)
 static void refuse(struct bridge *b, struct operation *op)
 {
 	char why[RPC_WHY_MAX];
-	json_t *root = rpc_parse(op->answer.base, op->answer.len, why);
+	json_t *root = rpc_parse_trusted(op->answer.base, op->answer.len, why);
 	const json_t *error = json_object_get(root, "error");
 	const json_t *code = json_object_get(error, "code");
 	const char *said = json_string_value(json_object_get(error, "message"));

@@ -80,7 +80,7 @@ void tools_learn(struct bridge *b, const struct operation *op, const json_t *res
 	}
 	if (!op->ours || next == NULL)
 		return;
-	root = rpc_parse(op->text.base, op->text.len, why);
+	root = rpc_parse_trusted(op->text.base, op->text.len, why);
 	tool = json_object_get(root, "params");
 	(void)json_object_set(tool, "cursor", next);
 	ask_for_list(b, json_incref(tool));
@@ -104,7 +104,7 @@ void tools_listed(struct bridge *b)
 		if (!op->waits)
 			continue;
 		op->waits = false;
-		root = rpc_parse(op->text.base, op->text.len, why);
+		root = rpc_parse_trusted(op->text.base, op->text.len, why);
 		if (root != NULL && rpc_read(root, &message, &rule) == ST_OK)
 			describe(b, op, &message);
 		json_decref(root);

@@ -530,6 +530,22 @@ static enum status read_message(json_t *root, struct rpc_message *ret, const cha
 	return n > 0 && n <= RPC_BATCH_MAX ? ST_OK : ST_INVALID;
 }
 
+/* Fail only the request if its ID is known. HTTP+SSE clients ignore the body of a successful POST,
+ * so they need an error status. */
+static void refuse_too_complex(struct mcp *m, uint64_t connection, const struct http_request *q,
+                               bool sse)
+{
+	json_t *envelope = rpc_parse_envelope(q->body, q->body_len);
+	struct rpc_message message;
+	const char *rule;
+	const bool request =
+	    rpc_read(envelope, &message, &rule) == ST_OK && message.kind == RPC_REQUEST;
+
+	mcp_refuse(m, connection, request && !sse ? 200 : 413, request ? message.id : NULL,
+	           RPC_INVALID_REQUEST, RPC_TOO_COMPLEX);
+	json_decref(envelope);
+}
+
 void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
               const char *principal)
 {
@@ -545,13 +561,16 @@ void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
 		return;
 	root = rpc_parse(q->body, q->body_len, why);
 	if (root == NULL) {
-		mcp_refuse(m, connection, 400, NULL, RPC_PARSE_ERROR, why);
+		if (rpc_too_complex(q->body, q->body_len))
+			refuse_too_complex(m, connection, q, old);
+		else
+			mcp_refuse(m, connection, 400, NULL, RPC_PARSE_ERROR, why);
 		return;
 	}
 	st = read_message(root, &message, &rule);
 	if (st != ST_OK)
 		/* Official clients take a 400 for the end of their session. */
-		mcp_refuse(m, connection, st == ST_LIMIT && message.id != NULL ? 200 : 400,
+		mcp_refuse(m, connection, st == ST_LIMIT && message.id != NULL && !old ? 200 : 400,
 		           message.id, RPC_INVALID_REQUEST, rule);
 	else if (!old && json_is_object(root) && modern_is(&q->head, &message))
 		modern_post(m, connection, q, root, principal);

@@ -62,7 +62,57 @@ static void make_exact(json_t *value)
 
 /* NOLINTEND(misc-no-recursion) */
 
-json_t *rpc_load(const void *text, size_t len, size_t flags, json_error_t *ret_error)
+/* Offset after the string that starts at text[at], or at + 1 if no string starts there. */
+static size_t token_end(const char *text, size_t len, size_t at)
+{
+	if (text[at++] != '"')
+		return at;
+	while (at < len && text[at] != '"')
+		at += text[at] == '\\' ? 2 : 1;
+	return at < len ? at + 1 : len;
+}
+
+bool rpc_too_complex(const void *text, size_t len)
+{
+	/* Heap bytes that Jansson 2.14 needs on 64-bit glibc, by the character that introduces the
+	 * value. A comma pays for a number and its slot in the container. */
+	enum { COST_MAX = 224 };
+	static const uint8_t costs[256] = {
+	    ['{'] = COST_MAX, ['['] = 160, ['"'] = 48, [','] = 48, [':'] = 32};
+	const uint8_t *bytes = text;
+	size_t total = 0;
+
+	if (len <= RPC_TREE_BYTES_MAX / COST_MAX)
+		return false;
+	for (size_t at = 0; at < len && total <= RPC_TREE_BYTES_MAX; at = token_end(text, len, at))
+		total += costs[bytes[at]];
+	return total > RPC_TREE_BYTES_MAX;
+}
+
+json_t *rpc_parse_envelope(const void *text, size_t len)
+{
+	enum { ENVELOPE_MAX = 4096 };
+	const char *bytes = text;
+	char envelope[ENVELOPE_MAX];
+	size_t used = 0;
+	size_t end;
+	long depth = 0;
+
+	for (size_t at = 0; at < len; at = end) {
+		end = token_end(bytes, len, at);
+		depth -= bytes[at] == '}' || bytes[at] == ']';
+		if (depth <= 1) {
+			if (end - at > sizeof envelope - used)
+				return NULL;
+			memcpy(envelope + used, bytes + at, end - at);
+			used += end - at;
+		}
+		depth += bytes[at] == '{' || bytes[at] == '[';
+	}
+	return used == 0 ? NULL : json_loadb(envelope, used, JSON_REJECT_DUPLICATES, NULL);
+}
+
+static json_t *load_json(const void *text, size_t len, size_t flags, json_error_t *ret_error)
 {
 	json_t *value = json_loadb(text, len, flags | JSON_ALLOW_NUL, ret_error);
 
@@ -73,10 +123,25 @@ json_t *rpc_load(const void *text, size_t len, size_t flags, json_error_t *ret_e
 	return value;
 }
 
-json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX])
+json_t *rpc_load(const void *text, size_t len)
 {
 	json_error_t error;
-	json_t *value = rpc_load(text, len, JSON_REJECT_DUPLICATES, &error);
+
+	return rpc_too_complex(text, len) ? NULL : load_json(text, len, 0, &error);
+}
+
+json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX])
+{
+	if (!rpc_too_complex(text, len))
+		return rpc_parse_trusted(text, len, why);
+	(void)snprintf(why, RPC_WHY_MAX, "%s", RPC_TOO_COMPLEX);
+	return NULL;
+}
+
+json_t *rpc_parse_trusted(const void *text, size_t len, char why[RPC_WHY_MAX])
+{
+	json_error_t error;
+	json_t *value = load_json(text, len, JSON_REJECT_DUPLICATES, &error);
 
 	if (value == NULL)
 		(void)snprintf(why, RPC_WHY_MAX, "%s (line %d, column %d)", error.text, error.line,

@@ -22,7 +22,11 @@ enum {
 	RPC_ID_MAX = 256,     /* bytes of an id that is a string */
 	RPC_METHOD_MAX = 128, /* bytes of a method's name */
 	RPC_WHY_MAX = 256,    /* bytes of a reason, its NUL included */
+	/* Memory for the parsed form of one message, not counting the contents of strings. */
+	RPC_TREE_BYTES_MAX = 128 << 20,
 };
+
+#define RPC_TOO_COMPLEX "too many JSON values: parsing would exceed the limit of 128 MiB"
 
 enum rpc_code {
 	RPC_PARSE_ERROR = -32700,
@@ -51,11 +55,21 @@ struct rpc_message {
 	json_t *error;      /* ... this */
 };
 
-/* json_loadb(), but an integer beyond 64 bits is the nearest real number instead of an error, as
- * everywhere else where JSON is spoken. */
-json_t *rpc_load(const void *text, size_t len, size_t flags, json_error_t *ret_error);
-/* Read a text: a value that is to be released. NULL: why says what is wrong with it, and where. */
+/* Estimate whether parsing text would need more than RPC_TREE_BYTES_MAX. Makes one pass and
+ * allocates nothing; text need not be valid JSON. */
+bool rpc_too_complex(const void *text, size_t len);
+/* Parse a JSON object or array. An integer beyond 64 bits becomes the nearest real number. Returns
+ * a new reference, or NULL if text is invalid or rpc_too_complex(). */
+json_t *rpc_load(const void *text, size_t len);
+/* Like rpc_load(), but also rejects duplicate keys, and writes the reason for a failure to why. */
 json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX]);
+/* rpc_parse() without the memory limit, for messages that a node generated and for the stdio
+ * bridge, which leaves the limit to the node. */
+json_t *rpc_parse_trusted(const void *text, size_t len, char why[RPC_WHY_MAX]);
+/* Parse only the top level of a rejected message, to learn its ID. Nested objects and arrays come
+ * back empty, so the result must never be dispatched. Returns a new reference, or NULL if the top
+ * level is invalid or longer than 4 KiB. */
+json_t *rpc_parse_envelope(const void *text, size_t len);
 
 /* What a parsed value says. ST_INVALID, ST_LIMIT (more than RPC_DEPTH_MAX levels): *ret_why,
  * static, names the rule that it breaks; ret->id is set if it has a good one. */

@@ -466,6 +466,27 @@ static void take_noise(struct mcp_client *c, const char *line, size_t len)
 		               "%.*s", n, line);
 }
 
+/* Fail the request that an unreadable message belongs to, so that neither side waits for a timeout.
+ */
+static void reject_message(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
+                           const char *reason)
+{
+	json_t *envelope = rpc_parse_envelope(line, len);
+	char why[MCP_CLIENT_WHY_MAX];
+	struct rpc_message m;
+	const char *rule;
+	const bool valid = rpc_read(envelope, &m, &rule) == ST_OK;
+
+	(void)snprintf(why, sizeof why, "upstream response rejected: %.200s", reason);
+	if (valid && m.kind == RPC_REQUEST)
+		refuse(c, m.id, RPC_INVALID_REQUEST, reason);
+	else if (valid && m.kind == RPC_RESPONSE && json_is_integer(m.id))
+		mcp_client_lose(c, now_ms, (uint64_t)json_integer_value(m.id), why, false);
+	json_decref(envelope);
+	if (c->state != FAILED)
+		take_noise(c, line, len);
+}
+
 void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len)
 {
 	struct rpc_message m;
@@ -478,7 +499,7 @@ void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, siz
 	c->pinged = false;
 	root = rpc_parse(line, len, why);
 	if (root == NULL || rpc_read(root, &m, &rule) != ST_OK) {
-		take_noise(c, line, len);
+		reject_message(c, now_ms, line, len, root == NULL ? why : rule);
 	} else {
 		c->noise = 0;
 		if (m.kind == RPC_RESPONSE)

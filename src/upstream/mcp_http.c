@@ -156,7 +156,7 @@ static void take_line(struct mcp_http *h, const uint8_t *line, size_t len)
 
 	if (m == NULL)
 		return;
-	root = rpc_parse(line, len, why);
+	root = rpc_parse_trusted(line, len, why);
 	if (root != NULL && rpc_read(root, &said, &rule) == ST_OK && !describe(h, m, &said))
 		message_free(h, m);
 	json_decref(root);

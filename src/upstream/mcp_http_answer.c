@@ -14,6 +14,7 @@ enum {
 	AGAIN_MS = 100,    /* before the same request is made again; twice as long each time */
 	AWAY_MAX_MS = 60000, /* ... and no longer than this */
 	STEADY_MS = 10000,   /* a stream that lasted for so long was a good one */
+	BATCH_MAX = 1024,    /* messages in one array; each is copied and queued */
 };
 
 /* --- Messages of the server ---------------------------------------------------------------- */
@@ -79,6 +80,15 @@ static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_v
 	json_t *value;
 	size_t i;
 
+	/* The MCP client reports a rejected message; here it only has to end the exchange. */
+	if (root == NULL || json_array_size(root) > BATCH_MAX) {
+		json_decref(root);
+		root = rpc_parse_envelope(text.at, text.len);
+		take_value(h, m, root);
+		json_decref(root);
+		say(h, text);
+		return;
+	}
 	if (!json_is_array(root)) {
 		take_value(h, m, root);
 		say(h, m, text);

@@ -70,8 +70,7 @@ static json_t *structured(const struct offer *o, json_t *value, struct bytes_vie
 void output_put(struct buf *b, const struct offer *o, const char *uri, struct bytes_view said,
                 const char *failed)
 {
-	json_error_t error;
-	json_t *value = rpc_load(said.at, said.len, 0, &error);
+	json_t *value = rpc_load(said.at, said.len);
 	json_t *result = NULL;
 
 	while (said.len > 0 && said.at[said.len - 1] == '\n')
@@ -97,7 +96,7 @@ void output_put(struct buf *b, const struct offer *o, const char *uri, struct by
 
 bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT_MESSAGE_MAX])
 {
-	json_t *value = json_loadb((const char *)said.at, said.len, JSON_ALLOW_NUL, NULL);
+	json_t *value = rpc_load(said.at, said.len);
 	const json_t *error = json_object_get(value, "error");
 	const json_t *code = json_object_get(error, "code");
 	const char *message = json_string_value(json_object_get(error, "message"));
@@ -111,6 +110,21 @@ bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT
 	return is_one;
 }
 
+/* Output that is too complex to parse is still valid as text, unless its structure matters. */
+static bool is_oversized_result(const struct offer *o, struct bytes_view output)
+{
+	json_t *envelope;
+	bool is_result;
+
+	if (!rpc_too_complex(output.at, output.len))
+		return false;
+	envelope = rpc_parse_envelope(output.at, output.len);
+	is_result = json_is_array(json_object_get(envelope, output_known_by[o->kind])) ||
+	            json_is_object(json_object_get(envelope, "error"));
+	json_decref(envelope);
+	return is_result || json_object_get(o->text, "outputSchema") != NULL;
+}
+
 void output_tell(struct call *c, struct bytes_view said, const char *failed)
 {
 	const char *uri = json_string_value(json_object_get(c->params, "uri"));
@@ -118,6 +132,11 @@ void output_tell(struct call *c, struct bytes_view said, const char *failed)
 	struct buf result;
 	int code;
 
+	if (is_oversized_result(c->offer, said)) {
+		call_fail(c, RPC_INTERNAL_ERROR,
+		          "the call ran, but its result has " RPC_TOO_COMPLEX);
+		return;
+	}
 	if (output_error(said, &code, message)) {
 		call_fail(c, code, message);
 		return;
@@ -137,7 +156,9 @@ void output_tell(struct call *c, struct bytes_view said, const char *failed)
 
 json_t *output_line(const char *line, size_t len)
 {
-	json_t *said = len > 0 && line[0] == '{' ? json_loadb(line, len, 0, NULL) : NULL;
+	json_t *said = len > 0 && line[0] == '{' && !rpc_too_complex(line, len)
+	                   ? json_loadb(line, len, 0, NULL)
+	                   : NULL;
 
 	if (json_object_get(said, "progress") != NULL || json_object_get(said, "log") != NULL ||
 	    json_object_get(said, "ask") != NULL || json_object_get(said, "changed") != NULL ||
