@@ -107,7 +107,7 @@ static void drop(struct letter *l)
 	}
 }
 
-void thread_end(struct thread *t)
+bool thread_end(struct thread *t)
 {
 	while (take_letters(t))
 		;
@@ -117,6 +117,7 @@ void thread_end(struct thread *t)
 	drop(t->heard);
 	t->loop->thread = NULL;
 	free(t);
+	return true;
 }
 
 static void tick(struct thread *t)

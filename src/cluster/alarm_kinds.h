@@ -55,6 +55,8 @@
 	X(DISK_HANGS, "disk_hangs", "disk hangs")                          \
 	/* Its HTTP closes connections: all places are taken. */           \
 	X(HTTP_FULL, "http_full", "HTTP is full")                          \
+	/* Its HTTP thread has stopped processing events. */               \
+	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")             \
 	/* The members' states differ. */                                  \
 	X(DIFFER, "members_differ", "members differ")                      \
 	/* Its state is not what it was. */                                \

@@ -26,7 +26,7 @@ enum {
 };
 
 /* Exit codes of `cluster status`, as health checks and RB-008 use them. */
-enum { ADMIN_SERVING = 0, ADMIN_NOT_SERVING = 2 };
+enum { ADMIN_SERVING = 0, ADMIN_PEER_STALLED = 1, ADMIN_NOT_SERVING = 2 };
 
 struct topic_verb {
 	const char *topic;
@@ -58,6 +58,8 @@ static int show_once(struct cli *c, bool json)
 		code =
 		    show_cluster(&a.out, show_colour(stdout)) ? ADMIN_SERVING : ADMIN_NOT_SERVING;
 	}
+	if (code == ADMIN_SERVING && show_any_stalled(&a.out))
+		code = ADMIN_PEER_STALLED;
 	buf_close(&a.out);
 	buf_close(&a.err);
 	return code;
@@ -260,7 +262,8 @@ static bool sub_of(size_t i, struct cli_sub *ret)
 static const struct cli_exit_text exits[] = {
     {0, "done; `cluster status`: the node serves; doctor: all is well"},
     {1,
-     "refused, or it failed; `may-stop`: no; `cluster sync`: somebody is behind; doctor: warnings"},
+     "refused, or it failed; `may-stop`: no; `cluster sync`: somebody is behind; doctor: warnings; "
+     "`cluster status`: another member's HTTP thread is stalled"},
     {2, "nobody can be asked; `cluster status`: the node does not serve; doctor: failures"},
     {CLI_USAGE, "wrong usage"},
     {CLI_CONFIG, "the configuration is wrong"},

@@ -91,11 +91,8 @@ const char *page_state_colour(const char *state)
 	static const struct {
 		const char *state;
 		const char *code;
-	} colours[] = {{"serving", "32;1"},
-	               {"degraded", "33;1"},
-	               {"fenced", "31;1"},
-	               {"stopped", "31;1"},
-	               {"not storing", "31;1"}};
+	} colours[] = {{"serving", "32;1"}, {"degraded", "33;1"}, {"fenced", "31;1"},
+	               {"stopped", "31;1"}, {"stalled", "31;1"},  {"not storing", "31;1"}};
 
 	for (size_t i = 0; i < sizeof colours / sizeof colours[0]; i++) {
 		if (strcmp(state, colours[i].state) == 0)

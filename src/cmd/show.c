@@ -26,6 +26,18 @@ static void countdown(const struct page *p, double left_ms)
 		buf_printf(p->b, "  it stays up, and fenced (FORCE_SHUTDOWN=false)\n");
 }
 
+static bool has_stalled_member(const json_t *status, bool only_self)
+{
+	const json_t *m;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "members"), i, m) {
+		if (show_member_is_stalled(m) && (!only_self || page_truth(m, "self")))
+			return true;
+	}
+	return false;
+}
+
 static void verdict(const struct page *p)
 {
 	const json_t *left = json_object_get(p->status, "countdown_left_ms");
@@ -33,6 +45,8 @@ static void verdict(const struct page *p)
 	char age[32];
 
 	buf_printf(p->b, "%s: ", page_text(p->status, "node"));
+	if (has_stalled_member(p->status, true))
+		page_coloured(p, "31;1", "HTTP stalled; otherwise ");
 	page_coloured(p, page_state_colour(state), state);
 	buf_printf(p->b, " for %s\n", page_span(p->status, "state_age_ms", age, sizeof age));
 	page_sentence(p, page_text(p->status, "why"), 2, 0);
@@ -328,10 +342,20 @@ bool show_colour(FILE *to)
 bool show_serving(const struct buf *json)
 {
 	json_t *status = parse(json);
-	const bool serving = status != NULL && page_truth(status, "serving");
+	const bool serving =
+	    status != NULL && page_truth(status, "serving") && !has_stalled_member(status, true);
 
 	json_decref(status);
 	return serving;
+}
+
+bool show_any_stalled(const struct buf *json)
+{
+	json_t *status = parse(json);
+	const bool stalled = has_stalled_member(status, false);
+
+	json_decref(status);
+	return stalled;
 }
 
 static bool show(const struct buf *json, bool colour, bool everything)

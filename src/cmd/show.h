@@ -10,8 +10,10 @@
 /* Colour only on terminals, and not where NO_COLOR asks for none. */
 bool show_colour(FILE *to);
 
-/* True when the status says that the node serves. */
+/* True when the status says that the node serves and its HTTP thread is not stalled. */
 bool show_serving(const struct buf *json);
+/* True when the status says that the HTTP thread of any reachable member is stalled. */
+bool show_any_stalled(const struct buf *json);
 
 /* Print the verdict and the members, or everything, on standard output. Returns what
  * show_serving() does. */

@@ -11,4 +11,7 @@ void show_versions(const struct page *p);
 /* Those of all members, each once. */
 void show_alarms(const struct page *p);
 
+/* True if an element of the status's "members" is reachable and reports a stalled HTTP thread. */
+bool show_member_is_stalled(const json_t *member);
+
 #endif

@@ -17,6 +17,18 @@ static bool is_here(const json_t *m)
 	return page_truth(m, "self") || page_truth(m, "heard");
 }
 
+bool show_member_is_stalled(const json_t *member)
+{
+	const json_t *alarm;
+	size_t i;
+
+	json_array_foreach (json_object_get(json_object_get(member, "said"), "alarms"), i, alarm) {
+		if (strcmp(page_text(alarm, "word"), "http_stalled") == 0)
+			return is_here(member);
+	}
+	return false;
+}
+
 /* 0: they do not fit into the table. */
 static int name_width(const json_t *members)
 {
@@ -39,6 +51,8 @@ static const char *state_of(const json_t *m, char ret[32])
 	const char *state = page_text(m, "state");
 	char age[32];
 
+	if (show_member_is_stalled(m))
+		return "stalled";
 	if (is_here(m) && json_is_false(json_object_get(m, "storing")))
 		return "not storing";
 	if (is_here(m))

@@ -140,6 +140,7 @@ static void on_tick(void *arg)
 	 * ends. */
 	if (is_refusing(f))
 		http_server_close_idle(f->http);
+	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
 	http_server_counts(f->http, &f->counts.http);
 	if (!frontend_is_loading(f) && memcmp(&f->counts, &f->told, sizeof f->counts) != 0)
 		asks_send_counts(f, 0, FRONTEND_PAGE_COUNTS);
@@ -271,12 +272,17 @@ void frontend_set_refusing(struct frontend *f, bool refusing)
 		atomic_store_explicit(&f->refusing, refusing, memory_order_relaxed);
 }
 
-void frontend_close(struct frontend *f)
+uint64_t frontend_ticks(const struct frontend *f)
+{
+	return atomic_load_explicit(&f->ticks, memory_order_relaxed);
+}
+
+bool frontend_close(struct frontend *f)
 {
 	if (f == NULL)
-		return;
-	thread_end(f->thread);
-	f->over = true;
+		return true;
+	f->over = thread_end(f->thread);
+	return f->over;
 }
 
 void frontend_free(struct frontend *f)

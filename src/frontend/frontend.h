@@ -4,8 +4,8 @@
  * Paths are routes (routes.c), whose functions run in this thread. They change the replicated state
  * through frontend_state(), follow event streams with frontend_follow(), and ask the node about
  * itself with frontend_page(); all of that crosses to the replica's loop and back as copied
- * messages (replica/port.h). What the threads see of each other without a message is one number:
- * when that loop is due to turn. */
+ * messages (replica/port.h). What the threads see of each other without a message is when that
+ * loop is due to turn, whether the node rejects requests, and this thread's tick count. */
 #ifndef FRONTEND_FRONTEND_H
 #define FRONTEND_FRONTEND_H
 
@@ -56,6 +56,8 @@ struct frontend_config {
 CHECKED enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
                                   const struct frontend_ops *ops, struct state *state,
                                   struct frontend **ret);
+/* A counter that advances every THREAD_TICK_MS while the HTTP thread is responsive. Any thread. */
+uint64_t frontend_ticks(const struct frontend *f);
 /* These work on NULL: there is no such port. */
 /* The node's loop turned, and has to do so again by then. */
 void frontend_turned(struct frontend *f, int64_t due_us);
@@ -63,8 +65,9 @@ void frontend_turned(struct frontend *f, int64_t due_us);
  * connections are not kept alive, so that a load balancer that picks a node per connection can move
  * the clients. Call it on the node's loop. */
 void frontend_set_refusing(struct frontend *f, bool refusing);
-/* Hang up, and wait for the thread. Nobody hears any more what it asked. */
-void frontend_close(struct frontend *f);
+/* Close all connections, drop pending replies and wait for the HTTP thread. Returns false if the
+ * thread is stalled; the process must then exit without freeing anything that the thread uses. */
+bool frontend_close(struct frontend *f);
 void frontend_free(struct frontend *f); /* after core_close() */
 
 /* What was counted here; goes to the node with each page, and whenever it changes. */

@@ -27,6 +27,7 @@ struct frontend {
 	_Atomic(size_t) told_bytes; /* of replies that the thread has not taken yet */
 	_Atomic(int64_t) due_us;    /* when that loop has to turn; 0: it is loading */
 	_Atomic(bool) refusing;     /* see frontend_set_refusing() */
+	_Atomic(uint64_t) ticks;    /* see frontend_ticks() */
 	struct http_server *http;   /* in the thread, as all that follows */
 	struct state *state;        /* its writes leave as messages */
 	struct queue asks[BUCKETS]; /* by ticket */

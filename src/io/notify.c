@@ -23,6 +23,7 @@ struct notify {
 	struct sockaddr_un to; /* the manager */
 	socklen_t to_len;      /* of it, without what is not used of the path */
 	int fd;                /* an unbound datagram socket */
+	bool unhealthy;        /* watchdog messages are withheld */
 };
 
 static void tell(const struct notify *n, const char *text)
@@ -36,7 +37,20 @@ static void tell(const struct notify *n, const char *text)
 
 static void on_heartbeat(uv_timer_t *timer)
 {
-	tell(timer->data, "WATCHDOG=1");
+	const struct notify *n = timer->data;
+
+	if (!n->unhealthy)
+		tell(n, "WATCHDOG=1");
+}
+
+void notify_set_healthy(struct notify *n, bool healthy)
+{
+	if (n == NULL)
+		return;
+	n->unhealthy = !healthy;
+	/* After a skipped message, the next periodic one could be too late. */
+	if (uv_is_active((uv_handle_t *)&n->heartbeat))
+		on_heartbeat(&n->heartbeat);
 }
 
 static bool address_of(const char *socket, struct sockaddr_un *to, socklen_t *to_len)

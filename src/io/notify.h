@@ -7,6 +7,7 @@
 #ifndef IO_NOTIFY_H
 #define IO_NOTIFY_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct notify;
@@ -28,6 +29,10 @@ void notify_status(struct notify *n, const char *text);
 
 /* It is starting, with this sentence, and moves: do not give it up for extend_us from now. */
 void notify_starting(struct notify *n, const char *text, uint64_t extend_us);
+
+/* Withhold watchdog messages while healthy is false, so that the service manager restarts the node
+ * unless it recovers in time. A node starts out healthy. n may be NULL. */
+void notify_set_healthy(struct notify *n, bool healthy);
 
 /* It stops in good order. */
 void notify_stopping(struct notify *n);

@@ -214,17 +214,33 @@ void thread_send_from(struct thread *t, struct letter *l)
 		waker_wake(&t->back);
 }
 
-void thread_end(struct thread *t)
+/* Counts sleeps instead of setting a deadline, so that a clock step or a pause of the whole process
+ * is not mistaken for a stalled thread. */
+static bool join_with_timeout(pthread_t id)
+{
+	enum { POLL_MS = 5 };
+
+	for (unsigned waited_ms = 0; waited_ms < THREAD_END_MS; waited_ms += POLL_MS) {
+		if (pthread_tryjoin_np(id, NULL) == 0)
+			return true;
+		uv_sleep(POLL_MS);
+	}
+	return false;
+}
+
+bool thread_end(struct thread *t)
 {
 	if (t == NULL)
-		return;
+		return true;
 	atomic_store(&t->ending, true);
 	waker_wake(&t->wake);
-	(void)pthread_join(t->id, NULL);
+	if (!join_with_timeout(t->id))
+		return false;
 	close_loop(t);
 	drop(mailbox_take(&t->in));
 	drop(mailbox_take(&t->out));
 	drop(t->heard);
 	t->heard = NULL;
 	uv_close((uv_handle_t *)&t->back.poll, on_closed);
+	return true;
 }

@@ -4,6 +4,8 @@
 #ifndef IO_THREAD_H
 #define IO_THREAD_H
 
+#include <stdbool.h>
+
 #include "base/mailbox.h"
 #include "base/status.h"
 
@@ -11,6 +13,7 @@ struct thread;
 struct uv_loop_s;
 
 enum { THREAD_TICK_MS = 100 }; /* between calls of tick() */
+enum { THREAD_END_MS = 5000 }; /* below the 10 s after which Docker sends SIGKILL */
 
 struct thread_ops {
 	void *arg;
@@ -35,7 +38,9 @@ void thread_send_to(struct thread *t, struct letter *l);
 void thread_send_from(struct thread *t, struct letter *l);
 
 /* End it and wait until it is gone. It takes what was sent to it before; letters from it are
- * dropped, and t is freed by the loop of who made it. NULL: none. */
-void thread_end(struct thread *t);
+ * dropped, and t is freed by the loop of who made it. NULL: none.
+ *
+ * Returns false, and frees nothing, if the thread is still running after THREAD_END_MS. */
+bool thread_end(struct thread *t);
 
 #endif

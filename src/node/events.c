@@ -216,6 +216,11 @@ static void raise_alarm(struct node *n, const struct core_event *ev)
 	if (find_alarm(n, ev) < n->n_alarms || n->n_alarms == ALARMS_MAX)
 		return; /* logged and recorded all the same */
 	a = &n->alarms[n->n_alarms++];
+	/* Peers receive only the first few alarms, and `cluster status` depends on this one. */
+	if (ev->alarm == ALARM_HTTP_STALLED) {
+		memmove(n->alarms + 1, n->alarms, (n->n_alarms - 1) * sizeof *a);
+		a = n->alarms;
+	}
 	a->alarm = ev->alarm;
 	(void)snprintf(a->peer, sizeof a->peer, "%s", ev->peer);
 	(void)snprintf(a->text, sizeof a->text, "%s", ev->text);

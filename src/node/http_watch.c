@@ -10,6 +10,11 @@
 
 enum { BUSIEST_MAX = 112, REMEDY_MAX = 200 };
 
+enum {
+	STALL_US = 5000000, /* without a tick, after which the HTTP thread counts as stalled */
+	CHECK_GAP_MAX_US = 2000000, /* a longer gap means that the whole process was paused */
+};
+
 /* A line in the log so often; and the alarm is over when nobody was closed for so long. */
 #define TOLD_US INT64_C(60000000)
 
@@ -79,6 +84,42 @@ static void log_closed(struct node *n, int64_t now_us)
 	w->told_us = now_us;
 }
 
+static void set_stalled(struct node *n, bool stalled)
+{
+	char text[ALARM_TEXT_MAX];
+	const char *subject = alarm_subject(ALARM_HTTP_STALLED);
+	const struct core_event ev = {.type = CORE_ALARM,
+	                              .alarm = ALARM_HTTP_STALLED,
+	                              .peer = "",
+	                              .up = stalled,
+	                              .text = stalled ? text : subject};
+
+	if (stalled == n->http_watch.stalled)
+		return;
+	n->http_watch.stalled = stalled;
+	(void)snprintf(text, sizeof text,
+	               "%s: %.100s is not answering MCP requests or health checks. Restart the "
+	               "node if its supervisor does not",
+	               subject, n->config->node_name);
+	notify_set_healthy(n->manager, !stalled);
+	node_on_core_event(n, &ev);
+}
+
+static void check_for_stall(struct node *n, int64_t now_us)
+{
+	struct http_watch *w = &n->http_watch;
+	const uint64_t ticks = frontend_ticks(n->frontend);
+	const int64_t elapsed_us = now_us - w->checked_us;
+
+	if (ticks != w->ticks)
+		w->stalled_us = 0;
+	else
+		w->stalled_us += elapsed_us < CHECK_GAP_MAX_US ? elapsed_us : CHECK_GAP_MAX_US;
+	w->ticks = ticks;
+	w->checked_us = now_us;
+	set_stalled(n, w->stalled_us >= STALL_US);
+}
+
 void http_watch_look(struct node *n)
 {
 	const uint64_t closed =
@@ -87,6 +128,8 @@ void http_watch_look(struct node *n)
 	struct http_watch *w = &n->http_watch;
 	const bool more = closed != w->closed;
 
+	if (n->frontend != NULL && n->running && !n->closed)
+		check_for_stall(n, now_us);
 	w->closed = closed;
 	if (more)
 		w->closed_us = now_us;

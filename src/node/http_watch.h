@@ -1,4 +1,4 @@
-/* Alarm while HTTP closes connections of clients for want of places: else they alone would know. */
+/* Alarms for the HTTP thread: it has reached its connection limit, or it is stalled. */
 #ifndef NODE_HTTP_WATCH_H
 #define NODE_HTTP_WATCH_H
 
@@ -13,6 +13,11 @@ struct http_watch {
 	int64_t closed_us; /* ... and the last ones then */
 	uint64_t told;     /* so many when the log was told last ... */
 	int64_t told_us;   /* ... and then */
+
+	bool stalled;       /* the http_stalled alarm is active */
+	uint64_t ticks;     /* frontend_ticks() at the last check */
+	int64_t checked_us; /* time of the last check */
+	int64_t stalled_us; /* how long ticks has not changed */
 };
 
 /* Once a second. */

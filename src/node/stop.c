@@ -2,6 +2,7 @@
  * closed, last opened first. A second request to stop, or too long a wait, closes at once. */
 #include <assert.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "node/node_internal.h"
@@ -27,6 +28,14 @@ static void end_now(int number)
 	_exit(EXIT_DISK);
 }
 
+/* This is as safe as a crash: acknowledged writes are on disk, and the guard process stops the
+ * upstreams. A node that meant to restart in place reports failure so that it is restarted. */
+static void exit_without_cleanup(const struct node *n)
+{
+	log_line(n->log, LOG_ERROR, "The HTTP thread did not stop; exiting without waiting for it");
+	_exit(n->reset ? EXIT_FAILURE : n->exit_code);
+}
+
 static void close_all(struct node *n)
 {
 	if (n->closed)
@@ -49,7 +58,8 @@ static void close_all(struct node *n)
 		control_close(n->control, nothing_left, n);
 	if (n->clients != NULL)
 		clients_close(n->clients, nothing_left, n);
-	frontend_close(n->frontend);
+	if (!frontend_close(n->frontend))
+		exit_without_cleanup(n);
 	if (n->net != NULL)
 		net_close(n->net, nothing_left, n);
 }

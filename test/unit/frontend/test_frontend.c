@@ -113,7 +113,7 @@ static void scene_open(struct scene *s)
 
 static void scene_close(struct scene *s)
 {
-	frontend_close(s->frontend);
+	assert_true(frontend_close(s->frontend));
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 	frontend_free(s->frontend);

@@ -99,7 +99,7 @@ TEST(no_letter_is_forgotten_when_they_are_taken_one_at_a_time)
 	/* What was sent before the end is taken. */
 	for (unsigned i = 0; i < 100; i++)
 		post(thread_send_to, p.thread, LETTERS / 10 + i);
-	thread_end(p.thread);
+	assert_true(thread_end(p.thread));
 	assert_true(p.closed);
 	assert_int_equal(p.taken, LETTERS / 10 + 100);
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
