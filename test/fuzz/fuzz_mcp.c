@@ -19,6 +19,7 @@ static void read_message(const uint8_t *data, size_t size)
 	struct schema *s;
 	struct buf b;
 
+	json_decref(rpc_parse_envelope(data, size));
 	if (value == NULL)
 		return;
 	buf_init(&b, SIZE_MAX);

@@ -41,6 +41,7 @@ lab_tests = [
   ['balancers', 'load', serial],
   ['events', 'load', serial],
   ['latency', 'load', serial],
+  ['limits', 'load', parallel],
   ['strangers', 'load', serial],
 
   ['addresses', 'cluster', parallel],

@@ -1,0 +1,267 @@
+"""Time and memory limits on hostile input, and detection of a stalled HTTP thread."""
+
+import contextlib
+import http.client
+import http.server
+import json
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+
+from lab import Lab, wait_until
+from mcp import PORT
+
+import tap
+
+TOKEN = "token-for-the-limit-tests"
+TIMEOUT_S = 30
+META = "io.modelcontextprotocol/"
+TOO_COMPLEX = "too many JSON values"
+TEMPLATES = ["log://{year}-{month}-{day}", "x://" + "{v}" * 20 + "!",
+             *(f"many://{{a}}-{i}-{{b}}" for i in range(500))]
+
+
+def upstream_reply(request):
+    """The test upstream's response. As in the TypeScript SDK, the ID follows the result."""
+    arguments = request.get("params", {}).get("arguments", {})
+    results = {
+        "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}, "resources": {}}},
+        "tools/list": {"tools": [{"name": "get", "inputSchema": {"type": "object"},
+                                  "annotations": {"readOnlyHint": True}}]},
+        "resources/templates/list": {"resourceTemplates": [{"name": "t", "uriTemplate": t} for t in TEMPLATES]},
+        "resources/read": {"contents": []},
+        "tools/call": {"content": [{"type": "resource_link", "name": "r", "uri": uri}
+                                   for uri in arguments.get("links", [])],
+                       "structuredContent": {"id": '"}\\', "rows": [arguments.get("row")] * arguments.get("rows", 0)}},
+    }
+    return json.dumps({"result": results.get(request["method"], {}), "jsonrpc": "2.0", "id": request["id"]})
+
+
+class HttpUpstream(http.server.BaseHTTPRequestHandler):
+    """Responds with an event stream at /events, and with JSON elsewhere."""
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        stream = self.path == "/events"
+        self.send_response(200 if "id" in request else 202)
+        self.send_header("Content-Type", "text/event-stream" if stream else "application/json")
+        self.end_headers()
+        if "id" in request:
+            self.wfile.write((("data: %s\n\n" if stream else "%s") % upstream_reply(request)).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+class Cluster(Lab):
+    """Nodes that require a token, with a minimal client for the first one."""
+
+    def __init__(self, n_nodes=1):
+        super().__init__(n_nodes, mode="loopback", ERLMCP_MCP_TOKEN=TOKEN)
+        self.first = self.nodes[0]
+        self.session = None
+
+    def serve(self, tools=None, **servers):
+        for key, content in ("FILE", {"tools": tools}), ("CONFIG", {"mcpServers": servers}):
+            if any(content.values()):
+                path = pathlib.Path(self.directory, key + ".json")
+                path.write_text(json.dumps(content), encoding="utf-8")
+                self.settings["ERLMCP_MCP_" + key] = str(path)
+        self.start()
+        wait_until(lambda: self.first.serving() and self.send("GET", "/readyz").status == 200, 60, "readiness")
+        for name in servers:
+            wait_until(lambda name=name: self.first.log.grep(f"MCP server {name}: 1 tools"), 30, f"{name} is up")
+        self.session = self.post("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}}
+                                 ).getheader("Mcp-Session-Id")
+
+    def send(self, verb, path, body=None, headers=None):
+        headers = {"Authorization": "Bearer " + TOKEN, "Content-Type": "application/json",
+                   "Accept": "application/json, text/event-stream", **(headers or {})}
+        connection = http.client.HTTPConnection(self.fabric.address(self.first.host), PORT, timeout=TIMEOUT_S)
+        connection.request(verb, path, body, headers)
+        return connection.getresponse()
+
+    def post(self, method, params, path="/mcp", headers=None):
+        return self.send("POST", path, json.dumps({"jsonrpc": "2.0", "method": method, "params": params, "id": 7}), headers)
+
+    def rpc(self, method, **params):
+        response = self.post(method, params, headers={"Mcp-Session-Id": self.session})
+        return json.loads(next_event(response) if "stream" in response.getheader("Content-Type") else response.read())
+
+    def call(self, name, **arguments):
+        return self.rpc("tools/call", name=name, arguments=arguments)
+
+    def peak_mib(self):
+        status = pathlib.Path(f"/proc/{self.first.pid()}/status").read_text(encoding="utf-8")
+        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
+
+
+def next_event(stream):
+    """The data of the next event that has any."""
+    return next(line[5:].strip().decode() for line in stream if line.startswith(b"data:") and line[5:].strip())
+
+
+def stdio_upstream():
+    return {"command": sys.executable, "args": ["-B", str(pathlib.Path(__file__).resolve()), "--upstream"]}
+
+
+def test_template_matching_is_bounded():
+    """neither a client's URI nor an upstream's resource links can hang template matching"""
+    with Cluster() as c:
+        c.serve(a=stdio_upstream())
+        assert "result" in c.rpc("resources/read", uri="log://2026-01-02")
+        assert c.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"]["message"] == "Resource not found"
+        assert "8192 bytes" in c.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
+        link = "x://" + "a" * 60
+        assert c.call("a_get", links=[link])["result"]["content"][0]["uri"] == link
+        assert "result" in c.rpc("resources/read", uri=link)
+        links = [f"many://{i:0900}" for i in range(100)]
+        assert len(c.call("a_get", links=links)["result"]["content"]) == len(links)
+        wait_until(lambda: c.first.log.grep("template matching limit reached"), 30, "the shared budget runs out")
+
+
+def test_subscriptions_are_limited():
+    """one request cannot subscribe to an unlimited number of resources"""
+    with Cluster() as c:
+        c.serve()
+        params = {"notifications": {"resourceSubscriptions": ["a://b"] * 1025},
+                  "_meta": {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {},
+                            META + "clientInfo": {"name": "test", "version": "1"}}}
+        response = c.post("subscriptions/listen", params,
+                          headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"})
+        assert b"resourceSubscriptions is too large" in response.readline()
+
+
+def test_schema_validation_is_bounded():
+    """expensive validation is rejected, and linear validation of a large argument succeeds"""
+    properties = {"email": {"pattern": r"\S+@\S+\.\S+"}, "emails": {"items": {"$ref": "#/properties/email"}},
+                  "unique": {"uniqueItems": True}, "rescan": {"allOf": [{"minLength": 1}] * 1000},
+                  "blob": {"pattern": "^[A-Za-z0-9+/]*=*$", "minLength": 1}}
+    tool = {"description": "t", "inputSchema": {"type": "object", "properties": properties},
+            "annotations": {"readOnlyHint": True}, "command": ["sh", "-c", "cat >/dev/null; echo ran"]}
+    hostile = {"unique": [[0] * 200 + [i] for i in range(400)], "rescan": "a" * 100000,
+               "emails": ["a" * 200 + " a@b.c"] * 1000, "email": ("a" * 40000 + " ") * 10 + "@."}
+    with Cluster() as c:
+        c.serve({"t": tool})
+        for name, value in hostile.items():
+            assert "exceeded its work limit" in str(c.call("t", **{name: value})), name
+        reply = c.call("t", blob="A" * 4000000, emails=["ada@example.com"] * 1000, unique=list(range(400)))
+        assert reply["result"]["content"][0]["text"] == "ran", reply
+
+
+def test_authentication_precedes_the_body():
+    """every path rejects an unauthenticated request before its body is sent"""
+    with Cluster() as c:
+        c.serve()
+        wrong = {"Authorization": "Bearer wrong", "Content-Length": "16000000"}
+        for verb, path, status in [("POST", "/mcp", 401), ("GET", "/mcp", 401), ("DELETE", "/mcp", 401),
+                                   ("OPTIONS", "/mcp", 204), ("GET", "/sse", 401), ("POST", "/sse/x", 401),
+                                   ("GET", "/", 413), ("GET", "/page/events", 413), ("GET", "/metrics", 413),
+                                   ("POST", "/unknown", 404)]:
+            assert c.send(verb, path, headers=wrong).status == status, (verb, path)
+        assert c.send("POST", "/mcp", headers={"Authorization": "", "Transfer-Encoding": "chunked"}).status == 401
+        assert c.send("POST", "/mcp", headers={"Origin": "http://evil.example", "Content-Length": "9"}).status == 403
+
+
+def test_request_parsing_is_bounded():
+    """a request with millions of values is rejected unparsed, and large ordinary requests succeed"""
+    with Cluster() as c:
+        c.serve()
+        before = c.peak_mib()
+        reply = c.rpc("ping", values=[{}] * 2000000)
+        assert reply["id"] == 7 and TOO_COMPLEX in str(reply), reply
+        assert c.peak_mib() - before < 128
+        assert "result" in c.rpc("ping", text='"' + "{}," * 4000000)
+        assert "result" in c.rpc("ping", rows=[{"id": 1, "name": "a", "price": 1.5}] * 100000)
+
+
+def test_response_parsing_is_bounded():
+    """an oversized result fails its call with the reason, for every kind of upstream"""
+    tool = {"description": "t", "inputSchema": {"type": "object"},
+            "command": [sys.executable, "-c", "import json; print(json.dumps(dict(content=[{}] * 600000)))"]}
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), HttpUpstream) as server, Cluster() as c:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        try:
+            c.serve({"program": tool}, stdio=stdio_upstream(), json={"url": url + "/json"}, events={"url": url + "/events"})
+            assert TOO_COMPLEX in str(c.call("program"))
+            for name in "stdio_get", "json_get", "events_get":
+                assert TOO_COMPLEX in str(c.call(name, row={}, rows=600000)), name
+                assert "64 levels" in str(c.call(name, row=json.loads("[" * 61 + "]" * 61), rows=1)), name
+                assert len(c.call(name, row="{" * 100, rows=10000)["result"]["structuredContent"]["rows"]) == 10000
+        finally:
+            server.shutdown()
+
+
+def test_sse_has_the_same_limits():
+    """/sse rejects the same oversized messages as /mcp"""
+    with Cluster() as c:
+        c.serve()
+        params = {"protocolVersion": "2024-11-05", "capabilities": {"x": "x" * 5000}}
+        stream = c.send("GET", "/sse")
+        path = next_event(stream)
+        c.post("initialize", params, path)
+        assert "limit of 4096 bytes" in next_event(stream)
+        assert b"limit of 4096 bytes" in c.post("initialize", params).read()
+        c.post("initialize", {**params, "capabilities": {}}, path)
+        assert "serverInfo" in next_event(stream)
+        assert c.post("ping", {"values": [{}] * 600000}, path).status == 413
+
+
+@contextlib.contextmanager
+def frozen_http_thread(c):
+    """Suspend the first node's HTTP thread, which is the parent of its upstream processes."""
+    thread, = (task.name for task in pathlib.Path(f"/proc/{c.first.pid()}/task").iterdir()
+               if task.name != str(c.first.pid()) and (task / "children").read_bytes())
+    with subprocess.Popen([c.program("../../test/lab/freeze"), thread],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
+        assert freezer.stdout.readline() == b"frozen\n"
+        yield
+
+
+def watchdog_messages(manager):
+    """Drain the notification socket and count the watchdog messages."""
+    count = 0
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            count += manager.recv(1024, socket.MSG_DONTWAIT) == b"WATCHDOG=1"
+    return count
+
+
+def test_stalled_http_thread_is_detected():
+    """a stalled HTTP thread stops the watchdog, fails cluster status everywhere and does not block SIGTERM"""
+    with Cluster(3) as c, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        def exit_codes(*options):
+            return [node.run("erlmcp-admin", "cluster", "status", *options).returncode for node in c.nodes]
+
+        manager.bind(c.directory + "/notify")
+        c.first.settings.update(NOTIFY_SOCKET=manager.getsockname(), WATCHDOG_USEC="100000")
+        c.serve(a=stdio_upstream())
+        c.call("a_get")
+        with frozen_http_thread(c):
+            wait_until(lambda: exit_codes() == exit_codes("--json") == [2, 1, 1], 30, "every node reports the stall")
+            assert "HTTP thread stalled" in c.nodes[1].run("erlmcp-admin", "cluster", "status").stdout
+            assert watchdog_messages(manager) > 0
+            c.pass_time(0.5)
+            assert watchdog_messages(manager) == 0
+        wait_until(lambda: exit_codes() == [0, 0, 0], 30, "the alarm clears")
+        wait_until(lambda: watchdog_messages(manager), 30, "the watchdog resumes")
+        with frozen_http_thread(c):
+            c.first.signal(signal.SIGTERM)
+            # The process cannot be reaped while one of its threads is traced.
+            stat = pathlib.Path(f"/proc/{c.first.pid()}/stat")
+            wait_until(lambda: b") Z " in stat.read_bytes(), 30, "the node exits")
+        assert c.first.wait_exit() == 0
+
+
+if __name__ == "__main__":
+    if sys.argv[1:] == ["--upstream"]:
+        for message in map(json.loads, sys.stdin):
+            if "id" in message:
+                print(upstream_reply(message), flush=True)
+    else:
+        tap.main(globals())
