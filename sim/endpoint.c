@@ -5,6 +5,7 @@
 
 #include "frontend/frontend.h"
 #include "frontend/mcp.h"
+#include "frontend/probes.h"
 #include "mcp/catalog.h"
 #include "sim/loop.h"
 #include "sim/system.h"
@@ -39,6 +40,7 @@ static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct
 
 void endpoint_open(struct node *node)
 {
+	static const struct route routes[] = {MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
 	const struct core_ops core = system_core(node);
 	const struct frontend_ops ops = {.arg = node,
 	                                 .page = on_page,
@@ -64,7 +66,8 @@ void endpoint_open(struct node *node)
 		                                  .hosts = "",
 		                                  .secret = "of all nodes"},
 		             &e->mcp);
-	config.mcp = e->mcp;
+	config.routes = routes;
+	config.services[0] = (struct frontend_service){&mcp_service, e->mcp};
 	if (st == ST_OK)
 		st = frontend_open(&e->loop, &config, &ops, node->clients, &e->frontend);
 	assert(st == ST_OK);

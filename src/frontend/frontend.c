@@ -7,8 +7,6 @@
 #include <string.h>
 
 #include "frontend/frontend_internal.h"
-#include "frontend/live_page.h"
-#include "frontend/mcp.h"
 #include "frontend/routing.h"
 #include "io/thread.h"
 
@@ -98,7 +96,7 @@ void frontend_end(struct frontend *f, uint64_t connection)
 static void on_head(void *arg, uint64_t connection, const struct http_head *head,
                     struct http_terms *ret)
 {
-	const struct route *r = route_of(head);
+	const struct route *r = route_of(arg, head);
 
 	if (r == NULL || (r->verbs & 1U << head->verb) == 0)
 		route_refuse(arg, connection, r);
@@ -108,10 +106,35 @@ static void on_head(void *arg, uint64_t connection, const struct http_head *head
 
 static void on_request(void *arg, uint64_t connection, const struct http_request *q)
 {
-	route_of(&q->head)->request(arg, connection, q);
+	route_of(arg, &q->head)->request(arg, connection, q);
 }
 
 /* --- The two threads -------------------------------------------------------------------------- */
+
+static enum status open_services(struct frontend *f, struct uv_loop_s *loop)
+{
+	for (; f->n_services < FRONTEND_SERVICES_MAX; f->n_services++) {
+		const struct frontend_service *service = &f->config.services[f->n_services];
+		enum status st;
+
+		if (service->ops == NULL)
+			break;
+		st = service->ops->open(service->arg, f, loop);
+		if (st != ST_OK)
+			return st;
+	}
+	return ST_OK;
+}
+
+static void close_services(struct frontend *f)
+{
+	while (f->n_services > 0) {
+		const struct frontend_service *service = &f->config.services[--f->n_services];
+
+		if (service->ops->close != NULL)
+			service->ops->close(service->arg);
+	}
+}
 
 static enum status on_open(void *arg, struct uv_loop_s *loop)
 {
@@ -122,13 +145,12 @@ static enum status on_open(void *arg, struct uv_loop_s *loop)
 	                                    .gone = on_gone,
 	                                    .drained = on_drained,
 	                                    .now_us = f->ops.now_us};
-	enum status st = f->config.mcp == NULL ? ST_OK : mcp_open(f->config.mcp, f, loop);
+	enum status st = open_services(f, loop);
 
+	if (st == ST_OK)
+		st = http_server_open(loop, &f->config.http, &ops, &f->http);
 	if (st != ST_OK)
-		return st;
-	st = http_server_open(loop, &f->config.http, &ops, &f->http);
-	if (st != ST_OK && f->config.mcp != NULL)
-		mcp_close(f->config.mcp);
+		close_services(f);
 	return st;
 }
 
@@ -146,9 +168,8 @@ static void on_tick(void *arg)
 		asks_send_counts(f, 0, FRONTEND_PAGE_COUNTS);
 	asks_refuse_late(f);
 	asks_again(f);
-	live_tick(f->live);
-	if (f->config.mcp != NULL)
-		mcp_tick(f->config.mcp);
+	for (size_t i = 0; i < f->n_services; i++)
+		f->config.services[i].ops->tick(f->config.services[i].arg);
 }
 
 static void nothing_left(void *arg)
@@ -170,8 +191,7 @@ static void on_close(void *arg)
 	/* An append that is told lets the next one to its stream go. */
 	while (asks_refuse_all(f))
 		;
-	if (f->config.mcp != NULL)
-		mcp_close(f->config.mcp);
+	close_services(f);
 	http_server_close(f->http, nothing_left, f);
 }
 
@@ -246,9 +266,6 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	st = port_new(state, &port, &f->port);
 	if (st == ST_OK)
 		st = state_new_remote(config->owner, config->secret, asks_write, f, &f->state);
-	f->live = live_new(f);
-	if (st == ST_OK && f->live == NULL)
-		st = ST_NOMEM;
 	if (st == ST_OK)
 		st = thread_start(loop, &thread, &f->thread);
 	if (st == ST_OK)
@@ -290,7 +307,6 @@ void frontend_free(struct frontend *f)
 	if (f == NULL)
 		return;
 	http_server_free(f->http);
-	live_free(f->live);
 	state_free(f->state);
 	port_free(f->port);
 	free(f);
@@ -314,14 +330,24 @@ uint64_t frontend_random(const struct frontend *f)
 	return f->ops.random(f->ops.arg);
 }
 
-struct mcp *frontend_mcp(const struct frontend *f)
+void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops)
 {
-	return f->config.mcp;
+	for (size_t i = 0; i < FRONTEND_SERVICES_MAX; i++) {
+		if (f->config.services[i].ops == ops)
+			return f->config.services[i].arg;
+	}
+	return NULL;
 }
 
-struct live *frontend_live(const struct frontend *f)
+bool frontend_services_ready(const struct frontend *f)
 {
-	return f->live;
+	for (size_t i = 0; i < f->n_services; i++) {
+		const struct frontend_service *service = &f->config.services[i];
+
+		if (service->ops->is_ready != NULL && !service->ops->is_ready(service->arg))
+			return false;
+	}
+	return true;
 }
 
 void frontend_note_call(struct frontend *f, int64_t us)

@@ -40,14 +40,37 @@ struct frontend_ops {
 	uint64_t (*random)(void *arg); /* which nobody can guess; from the thread */
 };
 
-struct live;
-struct mcp;
+struct route;
+
+/* Lifecycle callbacks of a service hosted on the HTTP thread. All run on that thread. */
+struct frontend_service_ops {
+	/* Start the service before the listener opens. An error fails frontend_open(). */
+	enum status (*open)(void *arg, struct frontend *f, struct uv_loop_s *loop);
+	/* Do periodic work. */
+	void (*tick)(void *arg);
+	/* Return false to fail /readyz. Optional. */
+	bool (*is_ready)(const void *arg);
+	/* Stop the service. No request or reply is delivered afterward. Optional. */
+	void (*close)(void *arg);
+};
+
+/* A hosted service. arg is borrowed, and only the HTTP thread may use it until that thread ends. */
+struct frontend_service {
+	const struct frontend_service_ops *ops;
+	void *arg;
+};
+
+enum { FRONTEND_SERVICES_MAX = 2 };
+
 struct frontend_config {
 	struct http_server_config http;
 	uint64_t owner;  /* core_origin() */
 	uint64_t secret; /* random */
 	int64_t hung_us; /* without a turn of the node's loop: it is not alive any more */
-	struct mcp *mcp; /* mcp.h; borrowed, and the thread's until it has ended; NULL: none */
+	/* Borrowed. The last entry has a NULL path. */
+	const struct route *routes;
+	/* Opened in order. Unused entries at the end are zero. */
+	struct frontend_service services[FRONTEND_SERVICES_MAX];
 };
 
 /* Listen and start the thread. ST_EXISTS, ST_INVALID, ST_IO, ST_NOMEM: as http_server_open().
@@ -99,8 +122,6 @@ struct route {
 	 * false after sending the response. NULL admits every request. */
 	bool (*admit)(struct frontend *f, uint64_t connection, const struct http_head *head);
 };
-/* The last one has no path. */
-extern const struct route frontend_routes[];
 
 /* A client who waits for an answer, or has a stream; embedded in what the route keeps of him. */
 struct frontend_client {
@@ -169,8 +190,10 @@ void frontend_forget(struct frontend *f, struct frontend_ask *a);
 /* On this host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);
 uint64_t frontend_random(const struct frontend *f);
-struct mcp *frontend_mcp(const struct frontend *f);
-struct live *frontend_live(const struct frontend *f);
+/* Return the arg of the service registered with ops, or NULL if there is none. */
+void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops);
+/* Return whether every hosted service is ready for clients. */
+bool frontend_services_ready(const struct frontend *f);
 /* A request of MCP took so long. */
 void frontend_note_call(struct frontend *f, int64_t us);
 int64_t frontend_now_us(const struct frontend *f);

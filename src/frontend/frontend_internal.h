@@ -40,7 +40,7 @@ struct frontend {
 	struct histogram calls;        /* of MCP */
 	struct frontend_counts counts;
 	struct frontend_counts told; /* ... as the node has them */
-	struct live *live;
+	size_t n_services;           /* entries of config.services that are open */
 };
 
 /* frontend_asks.c */

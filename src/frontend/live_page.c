@@ -28,13 +28,12 @@ struct live {
 	int64_t whole_us; /* when all was asked for last */
 };
 
-struct live *live_new(struct frontend *f)
+struct live *live_new(void)
 {
 	struct live *l = calloc(1, sizeof *l);
 
 	if (l == NULL)
 		return NULL;
-	l->frontend = f;
 	queue_init(&l->viewers);
 	return l;
 }
@@ -90,7 +89,7 @@ static bool may_look(struct frontend *f, uint64_t connection, const struct http_
 	    [ENTRY_MISNAMED] = {403, "This page is at http://localhost here; mcp_hosts names more "
 	                             "than that.\n"},
 	};
-	const struct mcp *m = frontend_mcp(f);
+	const struct mcp *m = frontend_service_arg(f, &mcp_service);
 	const enum mcp_entry entry =
 	    m == NULL ? ENTRY_FOREIGN : mcp_entry(m, connection, head, true);
 
@@ -109,7 +108,7 @@ static void tell_offers(struct frontend *f, uint64_t connection)
 	struct buf text;
 
 	buf_init(&text, TEXT_MAX);
-	json_put(&text, mcp_offers(frontend_mcp(f)));
+	json_put(&text, mcp_offers(frontend_service_arg(f, &mcp_service)));
 	a.body = text.base;
 	a.len = text.len;
 	if (buf_status(&text) == ST_OK)
@@ -239,16 +238,31 @@ static void look(struct live *l)
 		tell_alone(l);
 }
 
-void live_tick(struct live *l)
+static enum status live_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
+	struct live *l = arg;
+
+	(void)loop;
+	l->frontend = f;
+	return ST_OK;
+}
+
+static void live_tick(void *arg)
+{
+	struct live *l = arg;
+
 	look(l);
 }
+
+const struct frontend_service_ops live_service = {.open = live_open, .tick = live_tick};
 
 static void on_gone(struct frontend_client *c)
 {
 	struct viewer *v = CONTAINER_OF(c, struct viewer, client);
 
-	frontend_live(c->frontend)->n_viewers--;
+	struct live *l = frontend_service_arg(c->frontend, &live_service);
+
+	l->n_viewers--;
 	queue_remove(&v->link);
 	free(v);
 }
@@ -261,7 +275,7 @@ static void on_drained(struct frontend_client *c)
 void live_events(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	static const char soon[] = "retry: 1000\n\n";
-	struct live *l = frontend_live(f);
+	struct live *l = frontend_service_arg(f, &live_service);
 	struct http_answer head = {
 	    .code = 200, .fields = shut, .body = soon, .len = sizeof soon - 1};
 	struct viewer *v;

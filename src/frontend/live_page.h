@@ -15,10 +15,12 @@ enum {
 struct live;
 
 /* NULL: no memory. */
-struct live *live_new(struct frontend *f);
+struct live *live_new(void);
 /* Once the thread has ended; works on NULL. */
 void live_free(struct live *l);
-void live_tick(struct live *l);
+
+/* Hosts the status page on the HTTP thread. The service argument is a struct live. */
+extern const struct frontend_service_ops live_service;
 
 /* The routes. */
 void live_file(struct frontend *f, uint64_t connection, const struct http_request *q);

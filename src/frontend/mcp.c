@@ -136,13 +136,16 @@ static int64_t on_server_time(void *arg)
 
 /* --- Its life --------------------------------------------------------------------------------- */
 
-bool mcp_knows_tools(const struct mcp *m)
+static bool mcp_knows_tools(const void *arg)
 {
-	return m == NULL || m->config.servers == NULL || servers_are_known(m->config.servers);
+	const struct mcp *m = arg;
+
+	return m->config.servers == NULL || servers_are_known(m->config.servers);
 }
 
-enum status mcp_open(struct mcp *m, struct frontend *f, struct uv_loop_s *loop)
+static enum status mcp_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
+	struct mcp *m = arg;
 	const struct servers_ops servers = {.arg = m,
 	                                    .log = on_server_log,
 	                                    .changed = on_server_changed,
@@ -192,8 +195,10 @@ static void keep_streams(struct mcp *m)
 	buf_close(&comment);
 }
 
-void mcp_tick(struct mcp *m)
+static void mcp_tick(void *arg)
 {
+	struct mcp *m = arg;
+
 	keep_streams(m);
 	append_tick(m);
 	exchange_tick(m);
@@ -208,8 +213,10 @@ void mcp_tick(struct mcp *m)
 	frontend_hold(m->frontend, !mcp_knows_tools(m) && !m->refuses);
 }
 
-void mcp_close(struct mcp *m)
+static void mcp_close(void *arg)
 {
+	struct mcp *m = arg;
+
 	m->closing = true;
 	append_close_all(m);
 	exchange_close_all(m);
@@ -230,7 +237,7 @@ json_t *mcp_offers(const struct mcp *m)
 
 bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
-	struct mcp *m = frontend_mcp(f);
+	struct mcp *m = frontend_service_arg(f, &mcp_service);
 	char principal[MCP_PRINCIPAL_MAX];
 
 	if (m == NULL) {
@@ -244,7 +251,7 @@ bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *
 
 void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
-	struct mcp *m = frontend_mcp(f);
+	struct mcp *m = frontend_service_arg(f, &mcp_service);
 	char principal[MCP_PRINCIPAL_MAX];
 
 	/* No state is kept between the headers and the body, so derive the principal again. */
@@ -259,3 +266,6 @@ void mcp_request(struct frontend *f, uint64_t connection, const struct http_requ
 	else
 		mcp_get(m, connection, &q->head, principal);
 }
+
+const struct frontend_service_ops mcp_service = {
+    .open = mcp_open, .tick = mcp_tick, .is_ready = mcp_knows_tools, .close = mcp_close};

@@ -38,13 +38,8 @@ struct mcp_config {
 CHECKED enum status mcp_new(const struct mcp_config *config, struct mcp **ret);
 void mcp_free(struct mcp *m); /* works on NULL */
 
-/* For the frontend, in its thread. ST_NOMEM. */
-CHECKED enum status mcp_open(struct mcp *m, struct frontend *f, struct uv_loop_s *loop);
-void mcp_tick(struct mcp *m);
-/* What servers of others offer, as far as any node of the cluster knows. Works on NULL. */
-bool mcp_knows_tools(const struct mcp *m);
-/* No client and no answer comes any more. */
-void mcp_close(struct mcp *m);
+/* Hosts the gateway on the HTTP thread. The service argument is a struct mcp. */
+extern const struct frontend_service_ops mcp_service;
 
 /* Who comes to the HTTP port, for all that is not everybody's. */
 enum mcp_entry {

@@ -4,8 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/mcp.h"
-
 enum { TEXT_MAX = 4 * 1024 * 1024 }; /* 16 members and 64 devices are 150 KiB */
 
 /* Clients would hear that there is no such tool. */
@@ -85,7 +83,7 @@ static void on_told(struct frontend_ask *a, const struct port_reply *reply)
 	struct frontend *f = p->client.frontend;
 
 	frontend_detach(&p->client);
-	if (p->page == PROBE_READYZ && reply->first == 200 && !mcp_knows_tools(frontend_mcp(f)))
+	if (p->page == PROBE_READYZ && reply->first == 200 && !frontend_services_ready(f))
 		answer(f, p->client.connection, p->page, 503, &reading_tools);
 	else if (reply->outcome == PORT_DONE)
 		answer(f, p->client.connection, p->page, reply->first, &text);

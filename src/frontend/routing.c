@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "frontend/frontend_internal.h"
 
 static bool leads_to(const struct route *r, const struct http_text *path)
 {
@@ -14,9 +15,9 @@ static bool leads_to(const struct route *r, const struct http_text *path)
 	return path->len > len && memcmp(path->at, r->path, len) == 0;
 }
 
-const struct route *route_of(const struct http_head *head)
+const struct route *route_of(const struct frontend *f, const struct http_head *head)
 {
-	const struct route *r = frontend_routes;
+	const struct route *r = f->config.routes;
 
 	while (r->path != NULL && !leads_to(r, &head->path))
 		r++;
@@ -43,7 +44,7 @@ static void not_found(struct frontend *f, uint64_t connection)
 
 	buf_init(&text, 4096);
 	buf_printf(&text, "There is nothing at this path. There is:\n");
-	for (r = frontend_routes; r->path != NULL; r++) {
+	for (r = f->config.routes; r->path != NULL; r++) {
 		if (r->help != NULL)
 			buf_printf(&text, "  %-9s %s\n", r->path, r->help);
 	}

@@ -7,6 +7,7 @@
 
 #include "api/offers.h"
 #include "base/json_text.h"
+#include "frontend/live_page.h"
 #include "frontend/mcp.h"
 #include "frontend/probes.h"
 #include "io/net_socket.h"
@@ -18,6 +19,7 @@
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 #include "node/operator_tools.h"
+#include "node/routes.h"
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
 #include "replica/core_audit.h"
@@ -262,6 +264,7 @@ static bool open_mcp(struct node *n)
 
 void node_close_mcp(struct node *n)
 {
+	live_free(n->dashboard);
 	mcp_free(n->mcp);
 	catalog_free(n->catalog);
 	programs_free(n->programs);
@@ -295,7 +298,14 @@ bool node_open_http(struct node *n)
 		return true;
 	if (!open_mcp(n))
 		return false;
-	config.mcp = n->mcp;
+	n->dashboard = live_new();
+	if (n->dashboard == NULL) {
+		log_line(n->log, LOG_ERROR, "Cannot create the status page: out of memory");
+		return false;
+	}
+	config.routes = node_routes;
+	config.services[0] = (struct frontend_service){&live_service, n->dashboard};
+	config.services[1] = (struct frontend_service){&mcp_service, n->mcp};
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
 	if (st != ST_OK)
 		log_line(

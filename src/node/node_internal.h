@@ -63,13 +63,14 @@ struct node {
 	struct notify *manager;  /* service manager; NULL: nobody wants to be told */
 	struct clients *clients; /* NULL: no client channel */
 	struct frontend *frontend;
-	struct catalog *catalog;       /* what MCP clients find here; HTTP's thread changes it */
-	json_t *own_offers;            /* names of what this node itself has for them; owned */
-	struct programs *programs;     /* ... and who answers for it; NULL: nobody */
-	struct servers *servers;       /* ... of others; NULL: none */
-	struct skills *skills;         /* the same; from the operator's folder */
-	struct skills *runbooks;       /* the same; from the release's */
-	struct mcp *mcp;               /* NULL: no HTTP */
+	struct catalog *catalog;   /* what MCP clients find here; HTTP's thread changes it */
+	json_t *own_offers;        /* names of what this node itself has for them; owned */
+	struct programs *programs; /* ... and who answers for it; NULL: nobody */
+	struct servers *servers;   /* ... of others; NULL: none */
+	struct skills *skills;     /* the same; from the operator's folder */
+	struct skills *runbooks;   /* the same; from the release's */
+	struct mcp *mcp;           /* NULL: no HTTP */
+	struct live *dashboard;
 	struct frontend_counts served; /* what it told last */
 	struct progress progress;
 	int64_t load_us;  /* how long loading took */

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "frontend/probes.h"
+#include "node/routes.h"
 
 enum { PATH_LEN = sizeof "/events/" - 1, EVENT_MAX = 1 << 20 };
 
@@ -195,7 +196,7 @@ static void on_request(struct frontend *f, uint64_t connection, const struct htt
 		get(f, connection, q, &place);
 }
 
-const struct route frontend_routes[] = {
+const struct route node_routes[] = {
     PROBE_ROUTES,
     {"/events/",
      "events of a session",

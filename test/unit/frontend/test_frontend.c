@@ -44,7 +44,7 @@ static void append_all(struct frontend *f, uint64_t connection, const struct htt
 	frontend_answer(f, connection, &done);
 }
 
-const struct route frontend_routes[] = {
+static const struct route routes[] = {
     PROBE_ROUTES, {"/append", NULL, 1U << VERB_GET, {0}, append_all, NULL}, {.path = NULL}};
 
 static atomic_int_fast64_t time_us;
@@ -102,6 +102,7 @@ static void scene_open(struct scene *s)
 	const struct frontend_ops ops = {
 	    .page = on_page, .page_alone = on_page_alone, .now_us = now, .wall_ms = now};
 	const struct frontend_config config = {
+	    .routes = routes,
 	    .http = {.interface = "127.0.0.1", .port = free_port(), .connections = 8}};
 
 	(void)open_one(&s->one);

@@ -4,8 +4,6 @@
 #include "frontend/mcp_internal.h"
 #include "testing.h"
 
-const struct route frontend_routes[] = {{.path = NULL}};
-
 static struct bytes_view view(const char *text)
 {
 	return (struct bytes_view){(const uint8_t *)text, strlen(text)};

@@ -1,0 +1,10 @@
+/* The routes of a node's HTTP port. */
+#ifndef NODE_ROUTES_H
+#define NODE_ROUTES_H
+
+#include "frontend/frontend.h"
+
+/* The last entry has a NULL path. */
+extern const struct route node_routes[];
+
+#endif
