@@ -5,9 +5,9 @@
 #include <sys/random.h>
 
 #include "bench.h"
-#include "io/client_wire.h"
-#include "session/command.h"
-#include "session/store.h"
+#include "channel/wire.h"
+#include "store/command.h"
+#include "store/store.h"
 
 enum { SETUP_CREATE, SETUP_PUT, SETUP_STEPS, COMMAND_BYTES_MAX = 80 * 1024 };
 

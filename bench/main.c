@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "bench.h"
-#include "io/listener.h"
+#include "net/listener.h"
 
 static const char usage[] =
     "usage: erlmcp-bench [options] PROTOCOL ADDRESS[,ADDRESS...] PORT\n"

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 
 #include "bench.h"
-#include "http/answer.h"
 #include "http/chunked.h"
+#include "http/response.h"
 
 enum { SETUP_INITIALIZE, SETUP_INITIALIZED, SETUP_STEPS };
 enum part { PART_HEAD, PART_TEXT, PART_CHUNKS };

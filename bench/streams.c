@@ -17,8 +17,8 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "io/http_server.h"
-#include "io/listener.h"
+#include "http/io/server.h"
+#include "net/listener.h"
 
 enum {
 	PING_S = 15, /* between comments that keep a proxy from closing a quiet stream */

@@ -1,10 +1,10 @@
 /* A tool in C: "remind" says a text after some seconds. Whatever answers clients does it through
- * src/upstream/provider.h; test/unit/upstream/test_provider.c runs this one. */
+ * src/provider/provider.h; test/unit/provider/test_provider.c runs this one. */
 #include <stdlib.h>
 #include <uv.h>
 
-#include "upstream/output.h"
-#include "upstream/provider.h"
+#include "provider/provider.h"
+#include "provider/result.h"
 
 struct reminder {
 	uv_timer_t timer;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "sim/run.h"
-#include "sim/sums.h"
+#include "sim/stats.h"
 
 struct command {
 	struct sim_options options;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "sim/crowd.h"
+#include "sim/workloads/connection_flood.h"
 #include "sim/world.h"
 
 #define SECOND INT64_C(1000000)

@@ -132,7 +132,7 @@ CHECKED enum status plan_read(FILE *in, struct plan *ret, unsigned *line);
 const char *fault_word(enum fault_kind kind);
 const char *fault_text(enum fault_kind kind);
 
-/* Carry a fault out, or end it (fault.c). */
+/* Carry a fault out, or end it (environment/fault.c). */
 struct world;
 void fault_begin(struct world *w, size_t at);
 void fault_end(struct world *w, size_t at);

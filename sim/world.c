@@ -6,16 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sim/caller.h"
-#include "sim/check.h"
-#include "sim/client.h"
-#include "sim/loop.h"
-#include "sim/memory.h"
-#include "sim/network.h"
-#include "sim/operator.h"
-#include "sim/process.h"
-#include "sim/reader.h"
-#include "sim/thing.h"
+#include "sim/checkers/check.h"
+#include "sim/environment/loop.h"
+#include "sim/environment/network.h"
+#include "sim/environment/process.h"
+#include "sim/workloads/client.h"
+#include "sim/workloads/mcp_client.h"
+#include "sim/workloads/object.h"
+#include "sim/workloads/operator.h"
+#include "sim/workloads/reader.h"
+#include "sim/workloads/tool_state.h"
 
 enum {
 	MILLION = 1000000,

@@ -16,8 +16,8 @@
 #include "base/prng.h"
 #include "base/queue.h"
 #include "replica/core.h"
-#include "sim/check.h"
-#include "sim/disk.h"
+#include "sim/checkers/check.h"
+#include "sim/environment/disk.h"
 #include "sim/limits.h"
 #include "sim/plan.h"
 
@@ -148,9 +148,9 @@ struct node {
 	struct disk disk;               /* survives processes */
 	struct disk copies[SIM_COPIES]; /* old copies of it */
 	bool copied[SIM_COPIES];
-	bool untrusted_clock;  /* ran outside of the stated bounds at any time of this process */
-	struct crowd *crowd;   /* floods its port; NULL: nobody does */
-	bool stranger;         /* a node of another cluster has its name: stranger.h */
+	bool untrusted_clock; /* ran outside of the stated bounds at any time of this process */
+	struct crowd *crowd;  /* floods its port; NULL: nobody does */
+	bool stranger;        /* a node of another cluster has its name: workloads/foreign_node.h */
 	struct disk home_disk; /* what it has itself, meanwhile */
 	struct cluster_config home_config;
 	bool countdown; /* CORE_COUNTDOWN is up */

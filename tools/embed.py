@@ -1,4 +1,4 @@
-"""Writes files as a table for C (src/web/web.h): embed.py OUTPUT FILE...
+"""Writes files as a table for C (src/dashboard/web.h): embed.py OUTPUT FILE...
 
 A page that says content="SELF-CONTAINED" in its head becomes one file: what it links to stands in it, and its policy lets
 nothing else run or load."""
@@ -39,7 +39,7 @@ def characters(text):
 
 
 def table(files):
-    yield '#include "web/web.h"\n'
+    yield '#include "dashboard/web.h"\n'
     for number, text in enumerate(files.values()):
         yield f"\nstatic const unsigned char file_{number}[] = {{\n{characters(text)}}};\n"
     yield "\nconst struct web_file web_files[] = {\n"

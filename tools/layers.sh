@@ -1,10 +1,12 @@
 #!/bin/sh
-# Fails when a file in src/ROOM, sim or sim/lin includes a header of a room that tools/layers.txt
-# does not list for it, when uv.h or raft.h leave their rooms, or when a pure module reaches for the
-# world. The simulator is pure but for its program: a clock or a file would end "one seed, one run".
+# Checks the layering of src/ and sim/:
+#   - a module includes only the modules that tools/layers.txt lists for it;
+#   - libuv and libraft headers are included only by the modules that wrap those libraries;
+#   - sans-I/O modules include no system header for sockets, files, threads or clocks, so that a
+#     simulator run depends only on its seed.
 set -eu
 cd "$(dirname "$0")/.."
-# shellcheck disable=SC2046 # our file names have no blanks
+# shellcheck disable=SC2046 # file names contain no spaces
 exec awk '
 BEGIN {
 	while ((getline line < "tools/layers.txt") > 0) {
@@ -12,41 +14,46 @@ BEGIN {
 		for (i = 1; i <= n; i++)
 			allowed[word[1], word[i]] = 1
 	}
-	n = split("base term eval dist cluster session replica metrics http mcp sim lin", word, " ")
-	for (i = 1; i <= n; i++)
-		pure[word[i]] = 1
-	world = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|fcntl|" \
-		"pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"
-	program = "^sim/(main|run|lin/lin_main)[.]c$"
+	sans_io = "^(base|erlang/(term|eval|dist)|cluster|store|replica|metrics|http|mcp|mcp/client|" \
+		"sim|sim/lin)$"
+	uses_libuv = "^(os|net|http/io|control|channel|erlang/(epmd|net))$"
+	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \
+		"fcntl|pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"
+	# The entry points of the simulator, and address parsing, which needs the socket types.
+	exempt = "^(sim/(main|run|lin/lin_main)|src/base/address)[.][ch]$"
 }
-function complain(text) {
+function report(text) {
 	print FILENAME ":" FNR ": " text
-	bad = 1
+	failed = 1
 }
-# May this file of the outer rooms include the library of another one?
-function foreign(header) {
+# Returns the innermost module that contains the path.
+function module_of(path) {
+	sub(/^src\//, "", path)
+	while (sub(/\/[^\/]*$/, "", path))
+		if ((path, path) in allowed)
+			break
+	return path == "lin" ? "sim/lin" : path
+}
+function is_forbidden_library(header) {
 	if (header ~ /^<uv[.\/]/)
-		return room != "io"
+		return module !~ uses_libuv
 	if (header == "<raft/uv.h>")
 		return FILENAME !~ /^src\/consensus\/storage[a-z_]*[.]c$/
 	if (header ~ /^<raft[.\/]/)
-		return room != "consensus" && room != "sim"
+		return module != "consensus" && module != "sim"
 	return 0
 }
-FNR == 1 {
-	n = split(FILENAME, path, "/")
-	room = path[1] == "src" || n > 2 ? path[2] : path[1]
-}
+FNR == 1 { module = module_of(FILENAME) }
 /^#[ \t]*include "[a-z]+\// {
-	split($0, part, /["\/]/)
-	if (!((room, part[2]) in allowed))
-		complain(room " must not include " part[2])
+	split($0, part, "\"")
+	if (!((module, module_of(part[2])) in allowed))
+		report(module " must not include " module_of(part[2]))
 }
-/^#[ \t]*include "[^\/]*"/ { complain("include by room: \"room/file.h\"") }
+/^#[ \t]*include "[^\/]*"/ { report("include headers by module: \"module/file.h\"") }
 /^#[ \t]*include </ {
-	if (foreign($2))
-		complain(room " must not include " $2)
-	if (room in pure && $2 ~ world && FILENAME !~ program)
-		complain(room " is a pure module: " $2 " touches the world")
+	if (is_forbidden_library($2))
+		report(module " must not include " $2)
+	if (module ~ sans_io && $2 ~ io_header && FILENAME !~ exempt)
+		report(module " performs no I/O and must not include " $2)
 }
-END { exit bad }' $(tools/files.sh 'src/*.c' 'src/*.h' 'sim/*.c' 'sim/*.h')
+END { exit failed }' $(tools/files.sh 'src/*.c' 'src/*.h' 'sim/*.c' 'sim/*.h')

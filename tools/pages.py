@@ -1,4 +1,4 @@
-"""Checks the pages in src/web: they are complete, need nothing from elsewhere, and have no long function."""
+"""Checks the pages in src/dashboard: they are complete, need nothing from elsewhere, and have no long function."""
 
 import html.parser
 import os

@@ -3,7 +3,7 @@
   safety.py --write   puts the tables into doc/safety.md
   safety.py --check   fails when a name no longer exists, or the tables are out of date
 
-Names are looked up where they live: functions and tests in their files, checkers in sim/check.h,
+Names are looked up where they live: functions and tests in their files, checkers in sim/checkers/check.h,
 invariants in doc/model, planted bugs in test/mutants, quoted words in their document. And the other
 way round: each checker, each planted bug and each promise in bold of the README must be in a table.
 """
@@ -89,7 +89,7 @@ def wrong_function(kept):
 
 
 def known_checkers():
-    return set(re.findall(r'^\s*X\(\w+, "([a-z-]+)"', read("sim/check.h"), re.MULTILINE))
+    return set(re.findall(r'^\s*X\(\w+, "([a-z-]+)"', read("sim/checkers/check.h"), re.MULTILINE))
 
 
 def wrong_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):

@@ -12,9 +12,9 @@
 
 #include "base/arena.h"
 #include "base/status.h"
+#include "erlang/term/term.h"
 #include "metrics/metrics.h"
 #include "replica/state.h"
-#include "term/term.h"
 
 struct api_host;
 struct api_call;

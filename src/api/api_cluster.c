@@ -6,8 +6,8 @@
 
 #include "api/api.h"
 #include "api/host.h"
-#include "replica/core_audit.h"
-#include "term/term_json.h"
+#include "erlang/term/term_json.h"
+#include "replica/core_consistency.h"
 
 /* One question: the value of the answer; NULL: out of memory. */
 typedef const struct term *(*pick)(struct api_call *call, const json_t *status);

@@ -8,7 +8,7 @@
 #include "api/api.h"
 #include "api/api_help.h"
 #include "api/host.h"
-#include "term/term_json.h"
+#include "erlang/term/term_json.h"
 
 static const struct term *explained(struct api_call *call, const struct buf *json)
 {

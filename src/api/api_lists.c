@@ -8,7 +8,7 @@
 
 #include "api/api_state.h"
 #include "api/host.h"
-#include "session/objects.h"
+#include "store/objects.h"
 
 enum {
 	PAGE_ITEMS = 1000,      /* of list(After): 50 KiB as text */

@@ -6,8 +6,8 @@
 
 #include "api/api_state.h"
 #include "api/host.h"
-#include "session/limits.h"
-#include "session/objects.h"
+#include "store/limits.h"
+#include "store/objects.h"
 
 /* Id and options of a command about one object. */
 static bool take_object(struct api_call *call, unsigned options_at, const struct term **ret_options)

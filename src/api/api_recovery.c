@@ -8,7 +8,7 @@
 
 #include "api/api.h"
 #include "api/host.h"
-#include "session/content.h"
+#include "store/content.h"
 
 enum {
 	PAGE_MAX = 500, /* things in one answer: a heartbeat waits no longer than for a read */

@@ -1,8 +1,8 @@
 /* erlmcp_server: functions on Erlang nodes as tools, resources and prompts of MCP clients.
  *
- * What a node adds is written into its session (offers.h), and then looked up again: of two nodes
- * that add the same name at the same time none is told that it has it, unless the other one was
- * not there yet. */
+ * What a node adds is written into its session (erlang_registry.h), and then looked up again: of
+ * two nodes that add the same name at the same time none is told that it has it, unless the other
+ * one was not there yet. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,13 +10,13 @@
 #include <jansson.h>
 
 #include "api/api_state.h"
+#include "api/erlang_registry.h"
 #include "api/host.h"
-#include "api/offers.h"
+#include "erlang/term/term_json.h"
 #include "mcp/catalog.h"
-#include "mcp/rpc.h"
+#include "mcp/jsonrpc.h"
 #include "replica/changes.h"
-#include "session/limits.h"
-#include "term/term_json.h"
+#include "store/limits.h"
 
 enum { TIMEOUT_S = 300, TIMEOUT_MAX_S = 24 * 3600 };
 

@@ -4,7 +4,7 @@
 
 #include "api/api_state.h"
 #include "api/host.h"
-#include "session/limits.h"
+#include "store/limits.h"
 
 /* --- Creating -------------------------------------------------------------------------- */
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/host.h"
-#include "session/limits.h"
+#include "store/limits.h"
 
 /* --- Refusals -------------------------------------------------------------------------- */
 

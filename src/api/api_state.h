@@ -9,8 +9,8 @@
 #define API_STATE_H
 
 #include "api/api.h"
-#include "session/command.h"
-#include "session/store.h"
+#include "store/command.h"
+#include "store/store.h"
 
 /* The i-th argument as the id of the call's object. */
 bool state_take_id(struct api_call *call, unsigned i);

@@ -1,8 +1,8 @@
 /* erlmcp_session: the event streams of a session, and the server's questions to its client. */
 #include "api/api_state.h"
 #include "api/host.h"
-#include "session/limits.h"
-#include "session/objects.h"
+#include "store/limits.h"
+#include "store/objects.h"
 
 /* Id, then a number (a stream, a question), then options at this place. */
 static bool take_part(struct api_call *call, unsigned options_at, const struct term **ret_options,

@@ -7,8 +7,8 @@
 
 #include "api/api.h"
 #include "api/host.h"
-#include "replica/core_audit.h"
-#include "replica/core_full.h"
+#include "replica/core_consistency.h"
+#include "replica/core_resync.h"
 
 enum { FIELDS_MAX = 20, NODES_MAX = MEMBERS_MAX };
 

@@ -16,9 +16,9 @@
 #include "api/api.h"
 #include "api/host.h"
 #include "consensus/limits.h"
-#include "disk/durable.h"
-#include "session/archive.h"
-#include "session/image.h"
+#include "os/atomic_file.h"
+#include "store/archive.h"
+#include "store/snapshot.h"
 
 enum {
 	BACKUP_PATH_MAX = 4096,

@@ -1,4 +1,4 @@
-/* A backup of the state while it is in use: session/archive.h in a file.
+/* A backup of the state while it is in use: store/archive.h in a file.
  *
  * A read is confirmed first, so that the backup holds everything that was acknowledged before it
  * was asked for; a node that is cut off writes what it has, and says so. Then an image is taken

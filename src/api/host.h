@@ -10,9 +10,9 @@
 #include "base/buf.h"
 #include "config/config.h"
 #include "config/log.h"
-#include "io/loop.h"
-#include "io/net.h"
+#include "erlang/net/net.h"
 #include "metrics/metrics.h"
+#include "os/loop.h"
 #include "replica/core.h"
 #include "replica/state.h"
 

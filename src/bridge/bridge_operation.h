@@ -16,9 +16,9 @@
 #include "base/prng.h"
 #include "base/queue.h"
 #include "bridge/bridge.h"
-#include "mcp/event_reader.h"
-#include "mcp/request_head.h"
-#include "mcp/rpc.h"
+#include "mcp/headers.h"
+#include "mcp/jsonrpc.h"
+#include "mcp/sse_parser.h"
 
 enum operation_kind {
 	OPERATION_REQUEST, /* of the client, who waits for its answer */

@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "cluster/alarm.h"
+#include "cluster/change_quorum.h"
 #include "cluster/heartbeats.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/lifecycle.h"
 #include "cluster/nonmembers.h"
-#include "cluster/sums.h"
 #include "cluster/view.h"
 
 /* --- Rolled-back disks --------------------------------------------------------------- */

@@ -27,7 +27,7 @@
 	X(LINK_CUT, "link_cut", "network cut between two members")         \
 	/* It was taken for dead, on evidence, and lives. */               \
 	X(LIVES, "taken_for_dead", "taken for dead")                       \
-	/* Its disk takes no entries: see storing.h. */                    \
+	/* Its disk takes no entries: see stalled_disk.h. */               \
 	X(NOT_STORING, "member_not_storing", "member stores nothing")      \
 	/* Its wall clock is not the others': see clocks.h. */             \
 	X(CLOCK, "wall_clock", "wall clock")                               \

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "cluster/alarm.h"
+#include "cluster/change_quorum.h"
 #include "cluster/detectors.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/plan.h"
 #include "cluster/standby.h"
-#include "cluster/sums.h"
 #include "cluster/view.h"
 
 static void emit(struct cluster *c, enum cluster_action_type type, const struct plan_step *step)

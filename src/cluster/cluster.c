@@ -10,12 +10,12 @@
 
 #include "cluster/admission.h"
 #include "cluster/alarm.h"
+#include "cluster/bootstrap.h"
 #include "cluster/change.h"
 #include "cluster/clocks.h"
-#include "cluster/death.h"
+#include "cluster/crash_detector.h"
 #include "cluster/detectors.h"
 #include "cluster/disks.h"
-#include "cluster/founding.h"
 #include "cluster/heartbeats.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
@@ -25,7 +25,7 @@
 #include "cluster/refused.h"
 #include "cluster/rounds.h"
 #include "cluster/slow_disk.h"
-#include "cluster/storing.h"
+#include "cluster/stalled_disk.h"
 #include "cluster/view.h"
 
 /* --- Making and freeing -------------------------------------------------------------- */

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/change_quorum.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/lifecycle.h"
 #include "cluster/refused.h"
-#include "cluster/sums.h"
+#include "cluster/state_reason.h"
 #include "cluster/view.h"
-#include "cluster/why.h"
 
 static const struct cause_text texts[CAUSES] = {
 #define CAUSE_TEXT(name, word, rule, section, remedy) {word, rule, section, remedy},

@@ -1,6 +1,6 @@
 /* Why a node is in its state, with what it was decided from: for `erlmcp-admin explain`.
  *
- * The rules stand in one table (CAUSE_MAP): what why.c puts into a sentence, and what an
+ * The rules stand in one table (CAUSE_MAP): what state_reason.c puts into a sentence, and what an
  * operator can do about it, are the same decision. */
 #ifndef CLUSTER_EXPLAIN_H
 #define CLUSTER_EXPLAIN_H

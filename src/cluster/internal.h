@@ -1,8 +1,8 @@
 /* The state of the cluster module, shared by its files and by nobody else.
  *
  * Who writes what: view.c the members' link and contact fields and the matrix, lease.c the
- * promises and the verdict, rounds.c the rounds, death.c who is dead, founding.c and admission.c
- * the identity, lifecycle.c the state, disks.c the lost disks. Everybody reads. */
+ * promises and the verdict, rounds.c the rounds, crash_detector.c who is dead, bootstrap.c and
+ * admission.c the identity, lifecycle.c the state, disks.c the lost disks. Everybody reads. */
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
 

@@ -7,8 +7,8 @@
 
 #include "cluster/internal.h"
 #include "cluster/lease.h"
+#include "cluster/state_reason.h"
 #include "cluster/view.h"
-#include "cluster/why.h"
 
 #define BIT(state) (1U << (state))
 

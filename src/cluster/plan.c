@@ -5,9 +5,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "cluster/change_quorum.h"
 #include "cluster/internal.h"
 #include "cluster/quorum.h"
-#include "cluster/sums.h"
 #include "cluster/view.h"
 
 /* What a plan's rules look at. */

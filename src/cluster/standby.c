@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/change_quorum.h"
 #include "cluster/detectors.h"
 #include "cluster/internal.h"
-#include "cluster/sums.h"
+#include "cluster/state_reason.h"
 #include "cluster/view.h"
-#include "cluster/why.h"
 
 /* This voter told lately that it hears m, or it is this node. */
 static bool is_heard_by(const struct cluster *c, const struct member *m, const struct member *by)

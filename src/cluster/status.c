@@ -5,16 +5,16 @@
 
 #include "cluster/clocks.h"
 #include "cluster/cluster.h"
-#include "cluster/death.h"
+#include "cluster/crash_detector.h"
 #include "cluster/internal.h"
 #include "cluster/lease.h"
 #include "cluster/lifecycle.h"
 #include "cluster/links.h"
 #include "cluster/plan.h"
 #include "cluster/refused.h"
-#include "cluster/storing.h"
+#include "cluster/stalled_disk.h"
+#include "cluster/state_reason.h"
 #include "cluster/view.h"
-#include "cluster/why.h"
 
 static const char *const state_names[CLUSTER_STATES] = {
     [CLUSTER_FORMING] = "forming",   [CLUSTER_SYNCING] = "syncing", [CLUSTER_SERVING] = "serving",

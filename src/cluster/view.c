@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "cluster/alarm.h"
-#include "cluster/death.h"
+#include "cluster/crash_detector.h"
 #include "cluster/internal.h"
 #include "cluster/quorum.h"
-#include "cluster/why.h"
+#include "cluster/state_reason.h"
 
 const struct raft_voter *config_by_name(const struct raft_view *raft, const char *name)
 {

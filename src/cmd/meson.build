@@ -1,37 +1,29 @@
-# Programs
-epmd_exe = executable('epmd', 'epmd.c', dependencies: [io_dep, dist_dep, base_dep, uv_dep], install: true)
+# The programs, one per subdirectory.
+epmd_src = files('epmd/main.c')
+epmd_deps = [base_dep, net_dep, dist_dep, epmd_dep]
+epmd_exe = executable('epmd', epmd_src, dependencies: epmd_deps, install: true)
 
-cli_src = files('aside.c', 'cli.c', 'cli_pages.c')
-show_src = files('page.c', 'show.c', 'show_members.c')
-erlmcp_src = [files('erlmcp.c', 'erlmcp_run.c', 'erlmcp_serve.c', 'erlmcp_stdio.c', 'news.c', 'own_guard.c', 'own_node.c', 'own_settings.c', 'serve_nodes.c'), cli_src, show_src]
-erlmcp_deps = [node_dep, config_dep, control_dep, jansson_dep, bridge_dep, http_client_dep]
+erl_src = files('erl/builtins.c', 'erl/main.c')
+erl_deps = [base_dep, eval_dep, erlang_net_dep, config_dep]
+erl_exe = executable('erl', erl_src, dependencies: erl_deps, install: true)
+
+erlmcp_src = files('erlmcp/local_cluster.c', 'erlmcp/local_config.c', 'erlmcp/log_filter.c',
+  'erlmcp/main.c', 'erlmcp/run.c', 'erlmcp/serve.c', 'erlmcp/serve_nodes.c', 'erlmcp/stdio.c',
+  'erlmcp/supervisor.c')
+erlmcp_deps = [base_dep, os_dep, net_dep, http_io_dep, config_dep, bridge_dep, upstream_dep,
+  api_dep, node_dep, cli_dep]
 erlmcp_exe = executable('erlmcp', erlmcp_src, dependencies: erlmcp_deps, install: true)
-incident_dep = declare_dependency(sources: files('page.c', 'incident.c', 'incident_alarms.c', 'incident_clock.c', 'incident_html.c', 'incident_order.c', 'incident_print.c', 'incident_summary.c'),
-  include_directories: src_inc, dependencies: [base_dep, json_dep, web_dep])
-admin_src = files(
-  'admin.c',
-  'doctor.c',
-  'doctor_host.c',
-  'doctor_net.c',
-  'doctor_size.c',
-  'explain.c',
-  'may_stop.c',
-  'members.c',
-  'metrics.c',
-  'recover.c',
-  'remote.c',
-  'resolve.c',
-  'incident.c',
-  'incident_alarms.c',
-  'incident_clock.c',
-  'incident_html.c',
-  'incident_order.c',
-  'incident_print.c',
-  'incident_summary.c',
-  'sync.c',
-  'timeline.c',
-  'upstreams.c',
-  'whatif.c',
-)
-admin_exe = executable('erlmcp-admin', admin_src, cli_src, show_src, dependencies: [node_dep, web_dep, config_dep, control_dep, jansson_dep], install: true)
-erl_exe = executable('erl', 'erl.c', 'erl_host.c', dependencies: [config_dep, eval_dep, io_dep], install: true)
+
+# A library, so that unit tests and fuzzers can link the subcommands.
+admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',
+  'admin/doctor/net.c', 'admin/explain.c', 'admin/may_stop.c', 'admin/members.c', 'admin/metrics.c',
+  'admin/recover.c', 'admin/resolve.c', 'admin/sync.c', 'admin/timeline/alarms.c',
+  'admin/timeline/clock.c', 'admin/timeline/html.c', 'admin/timeline/incident.c',
+  'admin/timeline/order.c', 'admin/timeline/print.c', 'admin/timeline/summary.c',
+  'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/whatif.c')
+admin_deps = [base_dep, os_dep, net_dep, control_dep, term_dep, erlang_net_dep, store_dep,
+  cluster_dep, metrics_dep, config_dep, dashboard_dep, node_dep, cli_dep]
+admin_lib = static_library('erlmcp_admin', admin_src, dependencies: admin_deps, kwargs: module_args)
+admin_dep = declare_dependency(link_with: admin_lib, dependencies: admin_deps,
+  include_directories: src_inc)
+admin_exe = executable('erlmcp-admin', 'admin/main.c', dependencies: admin_dep, install: true)

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
-#include "session/store.h"
+#include "store/store.h"
 
 enum { DIAGNOSTIC_TEXT_MAX = 1536 }; /* a path, a bad value and the rule with its remedy */
 

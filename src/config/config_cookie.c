@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
-#include "disk/durable.h"
+#include "os/atomic_file.h"
 
 enum { COOKIE_LETTERS = 20 }; /* as many as Erlang makes: 94 bits */
 

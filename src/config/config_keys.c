@@ -2,8 +2,8 @@
 #include <stddef.h>
 
 #include "config/config.h"
-#include "session/limits.h"
-#include "session/store.h"
+#include "store/limits.h"
+#include "store/store.h"
 
 #define FIELD(name) offsetof(struct node_config, name)
 

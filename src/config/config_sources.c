@@ -10,8 +10,8 @@
 
 #include "base/arena.h"
 #include "config/config_internal.h"
-#include "eval/eval.h"
-#include "term/term.h"
+#include "erlang/eval/eval.h"
+#include "erlang/term/term.h"
 
 enum { SYS_CONFIG_MEMORY = 16 * 1024 * 1024 }; /* terms of a file of CONFIG_FILE_MAX bytes */
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "address/address.h"
+#include "base/address.h"
 #include "config/config_internal.h"
 
 static enum status system_hostname(void *arg, char *ret, size_t cap)

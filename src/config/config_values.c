@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "address/address.h"
+#include "base/address.h"
 #include "config/config_internal.h"
 
 struct field {

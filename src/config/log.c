@@ -15,7 +15,7 @@
 #include "base/printable.h"
 #include "config/config.h"
 #include "config/limits.h"
-#include "disk/write_behind.h"
+#include "os/async_writer.h"
 
 enum {
 	TEXT_CUT = 512,     /* even with every byte escaped, a line stays below LOG_LINE_MAX */

@@ -1,5 +1,5 @@
 /* Chunks for members that fetch a snapshot of the state from here. */
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 #include <stdlib.h>
 #include <string.h>

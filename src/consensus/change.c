@@ -6,7 +6,7 @@
 #include <assert.h>
 
 #include "cluster/plan_name.h"
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 void change_fail(struct consensus *c, enum status st)
 {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "session/image.h"
+#include "store/snapshot.h"
 
 void chunk_name_text(const struct chunk_name *name, char ret[CHUNK_TEXT])
 {

@@ -18,7 +18,7 @@
 
 /* One version of one chunk. */
 struct chunk_name {
-	unsigned chunk;    /* its number in the snapshot: session/image.h */
+	unsigned chunk;    /* its number in the snapshot: store/snapshot.h */
 	uint64_t changed;  /* log index of its last change */
 	uint64_t checksum; /* of its bytes */
 };

@@ -1,5 +1,5 @@
 /* The chunk disk's answers, on their way to who asked. */
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 #include <stdlib.h>
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cluster/plan_name.h"
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 {

@@ -19,7 +19,7 @@
 #include "base/status.h"
 #include "cluster/identity.h"
 #include "cluster/raft_view.h"
-#include "session/store.h"
+#include "store/store.h"
 
 struct chunk_disk;
 struct raft_io;

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "disk/durable.h"
+#include "os/atomic_file.h"
 
 enum {
 	PATH_BYTES = 1400,     /* a directory and a name */

@@ -2,7 +2,7 @@
  * our own disk, the others asked for a few at a time. A broken link costs what was on its way;
  * a new leader or a newer manifest costs what changed. Nothing is believed before its checksum
  * was counted, and the state takes the old one's place only when libraft has the manifest. */
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

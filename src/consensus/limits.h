@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "cluster/limits.h"
-#include "session/limits.h"
+#include "store/limits.h"
 
 enum {
 	ADDRESS_MAX = NODE_NAME_MAX + 18, /* name, '#', 16 hexadecimal digits */

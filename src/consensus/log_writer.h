@@ -1,6 +1,6 @@
 /* One write at a time: what stands between libraft and its disk backend.
  *
- * The rule that all repair after a loss of power rests on (audit.h):
+ * The rule that all repair after a loss of power rests on (log_verify.h):
  *
  *   A write holds one batch, under one checksum, and starts when the one before is durable.
  *

@@ -1,6 +1,12 @@
-consensus_src = files('audit.c', 'change.c', 'chunk_disk.c', 'chunks.c', 'consensus.c', 'contexts.c', 'copy.c', 'disk_format.c', 'fetch.c', 'heap.c',
-  'inside.c', 'log_writer.c', 'machine.c', 'mark.c', 'mark_format.c', 'outbox.c', 'snapshotter.c', 'blocks.c', 'receive.c', 'runs.c', 'seal.c', 'segment.c', 'shim.c', 'storage.c',
-  'storage_chunks.c', 'storage_mark.c', 'storage_offline.c', 'syscall.c', 'timer.c', 'validate.c', 'wire.c', 'wire_chunk.c')
-consensus_deps = [base_dep, durable_dep, session_dep, cluster_dep, raft_dep, threads_dep, uv_dep]
-consensus_lib = static_library('erlmcp_consensus', consensus_src, include_directories: src_inc, dependencies: consensus_deps)
-consensus_dep = declare_dependency(link_with: consensus_lib, include_directories: src_inc, dependencies: consensus_deps)
+# The libraft adapter: log storage, snapshots and transport.
+consensus_src = files('aio_interpose.c', 'aio_reaper.c', 'blocks.c', 'change.c', 'chunk_disk.c',
+  'chunks.c', 'commit_checkpoint.c', 'commit_checkpoint_format.c', 'consensus.c', 'copy.c',
+  'disk_format.c', 'fetch.c', 'fsm.c', 'heap.c', 'internal.c', 'log_verify.c', 'log_writer.c',
+  'metadata_checksum.c', 'outbox.c', 'raft_io.c', 'receive.c', 'segment.c', 'send_window.c',
+  'snapshotter.c', 'storage.c', 'storage_chunks.c', 'storage_mark.c', 'storage_offline.c',
+  'timer.c', 'validate.c', 'wire.c', 'wire_chunk.c')
+consensus_deps = [base_dep, os_dep, store_dep, cluster_dep, raft_dep, uv_dep, threads_dep]
+consensus_lib = static_library('erlmcp_consensus', consensus_src, dependencies: consensus_deps,
+  kwargs: module_args)
+consensus_dep = declare_dependency(link_with: consensus_lib, dependencies: consensus_deps,
+  include_directories: src_inc)

@@ -6,11 +6,11 @@
  *  - before TimeoutNow leaves, every member is told whom the leadership goes to;
  *  - a snapshot that is on its way is not sent once more at every heartbeat;
  *  - an answer to a leader of an older term acknowledges nothing;
- *  - entries and empty messages beside them have rules of their own: runs.c. */
+ *  - entries and empty messages beside them have rules of their own: send_window.c. */
 #include <assert.h>
 #include <string.h>
 
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 static const enum traffic classes[] = {
     [RAFT_APPEND_ENTRIES_RESULT] = TRAFFIC_URGENT, [RAFT_REQUEST_VOTE] = TRAFFIC_URGENT,

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 static void hand_in(struct consensus *c, struct raft_message *m)
 {

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 struct chunk_name chunk_name_of(const struct manifest *m, unsigned chunk)
 {

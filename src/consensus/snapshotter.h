@@ -1,6 +1,6 @@
 /* Snapshots of the state on their way to the disk and between members; inside this module.
  *
- * libraft keeps a snapshot's manifest only (session/image.h); the chunks are kept by the chunk
+ * libraft keeps a snapshot's manifest only (store/snapshot.h); the chunks are kept by the chunk
  * disk and fetched by members from each other:
  *
  *   taking    machine_snapshot() begins an image; shim_snapshot_put() hands it over to
@@ -18,7 +18,7 @@
 #include "consensus/consensus.h"
 #include "consensus/limits.h"
 #include "consensus/wire_chunk.h"
-#include "session/image.h"
+#include "store/snapshot.h"
 
 struct consensus;
 struct wire;

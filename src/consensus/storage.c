@@ -13,10 +13,10 @@
 #include <raft.h>
 #include <raft/uv.h>
 
-#include "consensus/audit.h"
-#include "consensus/contexts.h"
+#include "consensus/aio_reaper.h"
+#include "consensus/log_verify.h"
 #include "consensus/log_writer.h"
-#include "consensus/seal.h"
+#include "consensus/metadata_checksum.h"
 #include "consensus/segment.h"
 #include "consensus/storage_chunks.h"
 

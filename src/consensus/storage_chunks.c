@@ -15,8 +15,8 @@
 
 #include "base/queue.h"
 #include "consensus/storage_mark.h"
-#include "disk/durable.h"
-#include "session/image.h"
+#include "os/atomic_file.h"
+#include "store/snapshot.h"
 
 enum {
 	DIR_BYTES = 1024,  /* of the directory's name */

@@ -9,8 +9,8 @@
 #include <raft/uv.h>
 
 #include "base/queue.h"
-#include "consensus/mark_format.h"
-#include "disk/durable.h"
+#include "consensus/commit_checkpoint_format.h"
+#include "os/atomic_file.h"
 
 /* As that of every file in the directory that is not whole yet. */
 #define TEMP_SUFFIX ".tmp"

@@ -16,15 +16,15 @@
 #include "consensus/chunk_disk.h"
 #include "consensus/copy.h"
 #include "consensus/disk_format.h"
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 #include "consensus/storage.h"
-#include "session/image.h"
-#include "session/store.h"
+#include "store/snapshot.h"
+#include "store/store.h"
 
 enum {
 	DIR_BYTES = 1200,
 	CONFIGURATION_FORMAT = 1, /* libraft's, of an entry with a configuration */
-	BATCH_FRAME_BYTES = 4,    /* of an entry with commands: machine.c */
+	BATCH_FRAME_BYTES = 4,    /* of an entry with commands: fsm.c */
 	STORING_MAX = 8,          /* chunks on their way to the disk */
 	READ_ID = 1,              /* whoever reads votes for nobody */
 };

@@ -17,7 +17,7 @@
  * its followers stand up at once, one after the other. */
 #include <assert.h>
 
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 static unsigned *timeout_of(struct raft *r)
 {

@@ -35,7 +35,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "consensus/inside.h"
+#include "consensus/internal.h"
 
 static enum status refuse(struct consensus *c, raft_id from, const char *why)
 {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "consensus/limits.h"
-#include "session/image.h"
+#include "store/snapshot.h"
 
 enum {
 	FLAG_DISRUPT = 1,

@@ -5,7 +5,7 @@
 #include "base/cursor.h"
 #include "consensus/limits.h"
 #include "consensus/wire.h"
-#include "session/image.h"
+#include "store/snapshot.h"
 
 bool wire_is_chunk(const uint8_t *bytes, size_t len)
 {

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "frontend/frontend_internal.h"
-#include "frontend/routing.h"
-#include "io/thread.h"
+#include "frontend/internal.h"
+#include "frontend/router.h"
+#include "os/loop_thread.h"
 
 /* --- Clients -------------------------------------------------------------------------------- */
 

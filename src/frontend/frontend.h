@@ -4,7 +4,7 @@
  * Paths are routes (routes.c), whose functions run in this thread. They change the replicated state
  * through frontend_state(), follow event streams with frontend_follow(), and ask the node about
  * itself with frontend_page(); all of that crosses to the replica's loop and back as copied
- * messages (replica/port.h). What the threads see of each other without a message is when that
+ * messages (replica/ipc.h). What the threads see of each other without a message is when that
  * loop is due to turn, whether the node rejects requests, and this thread's tick count. */
 #ifndef FRONTEND_FRONTEND_H
 #define FRONTEND_FRONTEND_H
@@ -15,9 +15,9 @@
 
 #include "base/queue.h"
 #include "base/status.h"
-#include "io/http_server.h"
+#include "http/io/server.h"
 #include "metrics/metrics.h"
-#include "replica/port.h"
+#include "replica/ipc.h"
 
 struct frontend;
 struct uv_loop_s;

@@ -13,7 +13,7 @@ enum probe_page {
 	PROBE_HEALTH,
 	PROBE_STATUS,  /* as erlmcp-admin cluster status --json */
 	PROBE_EXPLAIN, /* ... explain --json */
-	PROBE_BEAMS,   /* what Erlang nodes offer: api/offers.h */
+	PROBE_BEAMS,   /* what Erlang nodes offer: api/erlang_registry.h */
 	PROBE_LIVE,    /* all that the live page shows; its bytes: the number of the recorder's
 	                  line from which on it wants them */
 	PROBE_NEWS,    /* the same when there is such a line, else nothing */

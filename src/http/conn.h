@@ -24,9 +24,9 @@
 #define HTTP_CONN_H
 
 #include "base/buf.h"
-#include "http/answer.h"
 #include "http/chunked.h"
 #include "http/head.h"
+#include "http/response.h"
 
 enum http_conn_state {
 	HTTP_CONN_HEAD,

@@ -1,4 +1,6 @@
-http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
-http_src = files('answer.c', 'balance.c', 'chunked.c', 'conn.c', 'head.c')
-http_lib = static_library('erlmcp_http', http_src, include_directories: src_inc, dependencies: [base_dep, http_parser_dep])
-http_dep = declare_dependency(link_with: http_lib, include_directories: src_inc, dependencies: [base_dep])
+# The HTTP/1.1 protocol, without I/O.
+http_src = files('balance.c', 'chunked.c', 'conn.c', 'head.c', 'response.c')
+http_deps = [base_dep, http_parser_dep]
+http_lib = static_library('erlmcp_http', http_src, dependencies: http_deps, kwargs: module_args)
+http_dep = declare_dependency(link_with: http_lib, dependencies: http_deps,
+  include_directories: src_inc)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mcp/rpc.h"
+#include "mcp/jsonrpc.h"
 
 struct offers {
 	struct offer **items; /* in the order of names; held */

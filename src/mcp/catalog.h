@@ -14,7 +14,7 @@
 #include "base/status.h"
 #include "mcp/schema.h"
 
-struct provider; /* upstream/provider.h */
+struct provider; /* provider/provider.h */
 
 enum offer_kind {
 	OFFER_TOOL,

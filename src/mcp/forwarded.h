@@ -1,8 +1,8 @@
 /* What nodes tell each other about a server that remembers something, and so lives at one of them
- * at a time (frontend/mcp_placement.c): events in a stream of the session that it works for.
+ * at a time (gateway/placement.c): events in a stream of the session that it works for.
  *
  * A request goes where its server lives: the node that got it begins its record, and that one
- * claims the record (mcp/record.h). So the log decides who does it, also when one of them is lost.
+ * claims the record (mcp/journal.h). So the log decides who does it, also when one of them is lost.
  *
  * Arguments belong into no log and no backup: all of it is encrypted with a key that the members
  * share.

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "mcp/rpc.h"
+#include "mcp/jsonrpc.h"
 
 static const char *const names[MCP_VERSIONS] = {
     [MCP_NONE] = "",

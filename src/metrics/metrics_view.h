@@ -9,7 +9,7 @@
 
 #include "cluster/cluster.h"
 #include "metrics/metrics.h"
-#include "metrics/upstream_figures.h"
+#include "metrics/upstream_stats.h"
 
 enum {
 	METRICS_DEVICES_MAX = 64, /* network devices of a host with many containers */

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/clients.h"
-#include "io/net_socket.h"
+#include "channel/server.h"
+#include "net/socket.h"
 #include "node/node_internal.h"
-#include "session/command.h"
-#include "session/limits.h"
-#include "session/store.h"
+#include "store/command.h"
+#include "store/limits.h"
+#include "store/store.h"
 
 /* A request under way. */
 struct asked {

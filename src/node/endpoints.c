@@ -12,7 +12,7 @@
 #include "node/node_metrics.h"
 #include "node/status_json.h"
 #include "node/sync_json.h"
-#include "replica/core_audit.h"
+#include "replica/core_consistency.h"
 
 enum {
 	ANSWER_MAX = 64 << 20, /* as API_MEMORY_MAX: a printed term is of its term's size */

@@ -7,11 +7,11 @@
 #include <sys/statvfs.h>
 
 #include "config/settings.h"
-#include "io/http_server.h"
-#include "io/listener.h"
+#include "http/io/server.h"
+#include "net/listener.h"
 #include "node/explain_json.h"
 #include "node/node_internal.h"
-#include "replica/core_audit.h"
+#include "replica/core_consistency.h"
 
 /* All are too large for comfort on a stack. */
 struct sample {

@@ -5,15 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/offers.h"
+#include "api/erlang_registry.h"
 #include "base/json_text.h"
-#include "frontend/live_page.h"
-#include "frontend/mcp.h"
+#include "dashboard/dashboard.h"
 #include "frontend/probes.h"
-#include "io/net_socket.h"
+#include "gateway/gateway.h"
+#include "net/socket.h"
 #include "node/explain.h"
 #include "node/health.h"
-#include "node/host_figures.h"
+#include "node/host_stats.h"
 #include "node/live_json.h"
 #include "node/loading.h"
 #include "node/node_internal.h"
@@ -22,9 +22,9 @@
 #include "node/routes.h"
 #include "node/status_json.h"
 #include "node/upstream_watch.h"
-#include "replica/core_audit.h"
-#include "upstream/servers.h"
-#include "upstream/skills.h"
+#include "provider/skills.h"
+#include "replica/core_consistency.h"
+#include "upstream/upstream.h"
 
 static const char *leader_of(const struct raft_view *raft)
 {

@@ -2,7 +2,7 @@
  *
  * The evaluator runs on a worker thread, so that no expression delays a heartbeat; calls to the
  * API registry come back to the loop's thread, and the evaluation is replayed with their
- * answers (see eval/eval.h). */
+ * answers (see erlang/eval/eval.h). */
 #ifndef NODE_JOBS_H
 #define NODE_JOBS_H
 
@@ -11,7 +11,7 @@
 
 #include "base/queue.h"
 #include "base/status.h"
-#include "eval/eval.h"
+#include "erlang/eval/eval.h"
 
 struct node;
 

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "io/side.h"
 #include "metrics/metrics_render.h"
-#include "node/host_figures.h"
+#include "node/host_stats.h"
 #include "node/node_internal.h"
+#include "os/startup_loop.h"
 
 enum {
 	TELL_US = 1000000, /* between sentences to the service manager */

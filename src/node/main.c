@@ -18,13 +18,13 @@
 
 #include "config/settings.h"
 #include "consensus/heap.h"
-#include "io/lockfile.h"
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
 #include "node/loading.h"
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
-#include "node/rescue.h"
+#include "node/offline_recovery.h"
+#include "os/lockfile.h"
 
 /* Larger blocks go back to the system when they are freed. Without a fixed value the C library
  * learns from the first big evaluation to keep the memory of all later ones. */

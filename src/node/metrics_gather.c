@@ -10,8 +10,8 @@
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/node_metrics.h"
-#include "replica/core_audit.h"
-#include "session/store.h"
+#include "replica/core_consistency.h"
+#include "store/store.h"
 
 static void gather_node(struct node *n, struct metrics_view *v)
 {

@@ -5,8 +5,8 @@
 
 #include "node/node_internal.h"
 #include "replica/requests.h"
-#include "session/limits.h"
-#include "session/store.h"
+#include "store/limits.h"
+#include "store/store.h"
 
 /* Limits of single things: how much of them is used differs from one to the next. 0: the state's
  * own limit for a text. */

@@ -1,7 +1,7 @@
 #ifndef NODE_OPERATOR_TOOLS_H
 #define NODE_OPERATOR_TOOLS_H
 
-#include "upstream/programs.h"
+#include "provider/exec_config.h"
 
 struct node;
 

@@ -6,8 +6,8 @@
 #include "node/node_internal.h"
 #include "node/node_limits.h"
 #include "node/status_json.h"
-#include "replica/core_audit.h"
-#include "session/store.h"
+#include "replica/core_consistency.h"
+#include "store/store.h"
 
 /* Both are too large for comfort on a stack. */
 struct sample {

@@ -10,7 +10,7 @@
 #include "metrics/metrics_view.h"
 #include "node/upstreams_json.h"
 #include "replica/core.h"
-#include "replica/core_audit.h"
+#include "replica/core_consistency.h"
 
 enum { TEXT_MAX = 1024 }; /* alarms and reasons are sentences */
 

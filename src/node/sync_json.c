@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/json_text.h"
-#include "replica/core_audit.h"
+#include "replica/core_consistency.h"
 
 static json_t *number(uint64_t v)
 {

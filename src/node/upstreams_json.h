@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "metrics/upstream_figures.h"
+#include "metrics/upstream_stats.h"
 
 /* An array, to be released; NULL: no memory. Fields: doc/reference/status-json.md. */
 json_t *upstreams_json(const struct upstream_figures *all, size_t n);

@@ -4,7 +4,7 @@
 #define REPLICA_CHANGES_H
 
 #include "base/cursor.h"
-#include "session/store.h"
+#include "store/store.h"
 
 struct state;
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "session/limits.h"
-#include "session/watch.h"
+#include "store/limits.h"
+#include "store/watch.h"
 
 enum {
 	MEMBER_MESSAGE_MAX = 4 << 20, /* the largest are entries of the log: well below that */

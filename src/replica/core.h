@@ -156,7 +156,7 @@ CHECKED enum status core_write(struct core *c, const uint8_t *bytes, size_t len,
 /* The same for a read. confirm: by a round even under reads = lease. */
 CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg);
 
-/* Who watches objects of the store is told in each turn: session/watch.h. */
+/* Who watches objects of the store is told in each turn: store/watch.h. */
 struct watches *core_watches(struct core *c);
 
 /* A session or handle was used by a read: if it has a time to live, that begins anew. Written

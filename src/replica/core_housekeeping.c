@@ -5,8 +5,8 @@
 
 #include "base/cursor.h"
 #include "replica/core_internal.h"
-#include "session/limits.h"
-#include "session/objects.h"
+#include "store/limits.h"
+#include "store/objects.h"
 
 enum { BACKGROUND_JOBS_A_TURN = HOUSEKEEPING_ORPHANS + 5 }; /* all that one sweep can find */
 static_assert((int)HOUSEKEEPING_TIME_MS < (int)LOG_CLOCK_AHEAD_MS,

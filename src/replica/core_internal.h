@@ -4,14 +4,14 @@
 
 #include "base/prng.h"
 #include "replica/core.h"
-#include "replica/core_audit.h"
-#include "replica/core_full.h"
+#include "replica/core_consistency.h"
+#include "replica/core_resync.h"
 #include "replica/failure_detector.h"
 #include "replica/forward.h"
 #include "replica/housekeeping.h"
+#include "replica/leader_pending.h"
 #include "replica/log_clock.h"
 #include "replica/requests.h"
-#include "replica/serve.h"
 
 enum { MESSAGE_SUM_BYTES = 4 }; /* at the end of every member message */
 
@@ -143,7 +143,7 @@ void core_reports_step(struct core *c, int64_t now_us);
 int64_t core_reports_deadline_us(const struct core *c);
 void core_take_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
 
-/* core_order.c */
+/* core_membership.c */
 void core_take_order(struct core *c, const struct asker *from, const uint8_t *bytes, size_t len);
 void core_take_ordered(struct core *c, const struct forward *f);
 void core_review_orders(struct core *c, bool closing);

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "replica/core_internal.h"
-#include "session/store.h"
+#include "store/store.h"
 
 enum { REPORT_STEP_US = 1000000 }; /* an operator looks no oftener */
 

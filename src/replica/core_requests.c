@@ -3,8 +3,8 @@
 #include <assert.h>
 
 #include "replica/core_internal.h"
-#include "session/command.h"
-#include "session/watch.h"
+#include "store/command.h"
+#include "store/watch.h"
 
 enum {
 	PENDING_POLL_US = 20000, /* pending requests are looked at this often */

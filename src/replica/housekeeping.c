@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "session/command.h"
-#include "session/objects.h"
+#include "store/command.h"
+#include "store/objects.h"
 
 static_assert((size_t)HOUSEKEEPING_SLOTS >= 2 * (size_t)TOUCH_MAX, "the hash is at most half full");
 static_assert((size_t)TOUCH_MAX < UINT16_MAX, "a slot holds a place");

@@ -28,9 +28,9 @@
 
 #include "base/buf.h"
 #include "cluster/raft_view.h"
-#include "session/expiry.h"
-#include "session/limits.h"
-#include "session/store.h"
+#include "store/expiry.h"
+#include "store/limits.h"
+#include "store/store.h"
 
 enum {
 	HOUSEKEEPING_TOUCH_US =

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "replica/state.h"
-#include "session/limits.h"
+#include "store/limits.h"
 
 struct part {
 	struct state_call call;

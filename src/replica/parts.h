@@ -1,10 +1,10 @@
-/* Sending a text that is too long for one command: its parts go ahead (session/upload.h), a few at
+/* Sending a text that is too long for one command: its parts go ahead (store/upload.h), a few at
  * a time, so that it delays nobody. */
 #ifndef REPLICA_PARTS_H
 #define REPLICA_PARTS_H
 
 #include "base/status.h"
-#include "session/command.h"
+#include "store/command.h"
 
 struct parts;
 struct state;

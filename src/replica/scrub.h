@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "replica/audit_wire.h"
+#include "replica/consistency_wire.h"
 
 struct scrub {
 	unsigned next;    /* bucket to look at next */

@@ -8,8 +8,8 @@
 
 #include "replica/core.h"
 #include "replica/parts.h"
-#include "session/limits.h"
-#include "session/result.h"
+#include "store/limits.h"
+#include "store/result.h"
 
 enum { STREAM_BUCKETS = 1024 }; /* of appends under way: a request each, most of other streams */
 

@@ -20,9 +20,9 @@
 
 #include "base/queue.h"
 #include "base/status.h"
-#include "session/command.h"
-#include "session/store.h"
-#include "session/watch.h"
+#include "store/command.h"
+#include "store/store.h"
+#include "store/watch.h"
 
 struct core;
 struct state;
@@ -72,7 +72,7 @@ struct state_look {
 CHECKED enum status state_new(struct core *core, uint64_t secret, struct state **ret);
 
 /* On another thread: each command leaves through send(), which copies it, and whoever carries it to
- * that loop ends it with state_told(). There are no reads and no watches here: port.h. owner:
+ * that loop ends it with state_told(). There are no reads and no watches here: ipc.h. owner:
  * core_origin() of the node. ST_NOMEM. */
 typedef void (*state_send_cb)(void *arg, struct state_call *c, const uint8_t *bytes, size_t len);
 CHECKED enum status state_new_remote(uint64_t owner, uint64_t secret, state_send_cb send, void *arg,

@@ -10,8 +10,8 @@
 
 #include <jansson.h>
 
-#include "mcp/request_head.h"
-#include "mcp/rpc.h"
+#include "mcp/headers.h"
+#include "mcp/jsonrpc.h"
 #include "upstream/http_pool.h"
 
 enum { LASTS_MAX_S = 366 * 24 * 3600 /* what is said to last longer has no end */ };

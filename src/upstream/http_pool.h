@@ -10,7 +10,7 @@
 
 #include "base/queue.h"
 #include "base/status.h"
-#include "io/http_client.h"
+#include "http/io/client.h"
 
 struct http_pool;
 struct uv_loop_s;

@@ -1,5 +1,5 @@
 /* The way to an MCP server, as its client sees it: messages go in, messages come out, until it
- * ends. At the other end is a process (transport_process.c) or a URL (transport_http.c). */
+ * ends. At the other end is a process (transport_stdio.c) or a URL (transport_http.c). */
 #ifndef UPSTREAM_TRANSPORT_H
 #define UPSTREAM_TRANSPORT_H
 

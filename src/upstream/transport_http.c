@@ -1,14 +1,14 @@
-/* An MCP server behind a URL: mcp_http.h decides, and here it meets the network. */
+/* An MCP server behind a URL: mcp/client/http.h decides, and here it meets the network. */
 #include "upstream/transport.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "mcp/client/http.h"
 #include "upstream/credentials.h"
 #include "upstream/http_pool.h"
-#include "upstream/mcp_http.h"
-#include "upstream/servers_internal.h"
+#include "upstream/internal.h"
 
 enum { LEAVE_MS = 1000 /* for the end of a session: it ends by itself, too */ };
 

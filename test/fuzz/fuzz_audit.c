@@ -1,7 +1,7 @@
 /* Any bytes as a member's message about states: decoded, and given to a comparison under way. */
 #include <stdlib.h>
 
-#include "replica/audit.h"
+#include "replica/consistency.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 
 #include "bridge/bridge.h"
 #include "lines.h"
-#include "mcp/rpc.h"
+#include "mcp/jsonrpc.h"
 
 enum { TURNS_MAX = 10000 };
 

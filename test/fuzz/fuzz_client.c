@@ -3,7 +3,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "io/client_wire.h"
+#include "channel/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

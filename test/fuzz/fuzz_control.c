@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "io/control_wire.h"
+#include "control/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/buf.h"
-#include "dist/epmd.h"
+#include "erlang/dist/epmd.h"
 
 enum { ANSWER_MAX = 64 << 10 };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/buf.h"
-#include "dist/handshake.h"
+#include "erlang/dist/handshake.h"
 
 enum { OUT_MAX = 64 << 10 };
 

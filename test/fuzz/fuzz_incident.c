@@ -4,7 +4,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "cmd/incident.h"
+#include "cmd/admin/timeline/incident.h"
 
 enum { PAGE_MAX = 64 << 20 };
 

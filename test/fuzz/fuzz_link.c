@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/arena.h"
-#include "dist/link_in.h"
+#include "erlang/dist/link_in.h"
 
 enum { MEMORY_MAX = 8 << 20 };
 

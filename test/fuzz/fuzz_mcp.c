@@ -2,11 +2,11 @@
 #include <assert.h>
 #include <string.h>
 
-#include "mcp/event.h"
-#include "mcp/place.h"
-#include "mcp/record.h"
-#include "mcp/rpc.h"
+#include "mcp/journal.h"
+#include "mcp/jsonrpc.h"
+#include "mcp/resume_token.h"
 #include "mcp/schema.h"
+#include "mcp/sse.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

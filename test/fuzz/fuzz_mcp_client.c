@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "lines.h"
-#include "mcp/rpc.h"
-#include "upstream/mcp_client.h"
+#include "mcp/client/client.h"
+#include "mcp/jsonrpc.h"
 
 enum { PATIENCE_MS = 1000, REQUESTS_MAX = 64 };
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "upstream/mcp_http.h"
+#include "mcp/client/http.h"
 
 enum { OPEN_MAX = 256, CALLS_MAX = 100 };
 

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "base/arena.h"
-#include "dist/control.h"
-#include "dist/link_in.h"
-#include "dist/services.h"
-#include "term/term.h"
+#include "erlang/dist/control.h"
+#include "erlang/dist/link_in.h"
+#include "erlang/dist/services.h"
+#include "erlang/term/term.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,8 +12,8 @@
 
 #include <xxhash.h>
 
-#include "session/chunk.h"
-#include "session/mark.h"
+#include "store/chunk.h"
+#include "store/digest_checkpoint.h"
 #include "support/state.h"
 
 enum { INDEX = 1 << 20 };

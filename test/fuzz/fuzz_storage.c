@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "consensus/commit_checkpoint_format.h"
 #include "consensus/disk_format.h"
-#include "consensus/mark_format.h"
-#include "consensus/seal.h"
+#include "consensus/metadata_checksum.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

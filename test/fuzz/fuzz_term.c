@@ -5,7 +5,7 @@
 
 #include "base/arena.h"
 #include "base/buf.h"
-#include "term/term.h"
+#include "erlang/term/term.h"
 
 enum { MEMORY_MAX = 8 << 20, TEXT_MAX = 4 << 20 };
 

@@ -14,8 +14,8 @@
 #include "base/arena.h"
 #include "base/buf.h"
 #include "base/cursor.h"
-#include "io/net.h"
-#include "term/term.h"
+#include "erlang/net/net.h"
+#include "erlang/term/term.h"
 
 enum { PING_MS = 10, ARENA_MAX = 64 * 1024 * 1024, MEGABYTE = 1024 * 1024 };
 

@@ -43,7 +43,7 @@ def is_there(example):
 
 def test_no_error_is_missing():
     """every result that the state can give is in the table, once"""
-    known = re.findall(r"^\tX\((\w+), \d+, \w+, ", read("src", "session", "store.h"), re.MULTILINE)
+    known = re.findall(r"^\tX\((\w+), \d+, \w+, ", read("src", "store", "store.h"), re.MULTILINE)
     listed = [row[0] for row in rows(5)]
     assert known[0] == "OK" and sorted(known[1:]) == sorted(listed), set(known) ^ set(listed)
 

@@ -7,7 +7,7 @@ import re
 
 import tap
 
-TURN_US = 50000  # src/cmd/incident.h: INCIDENT_TURN_US
+TURN_US = 50000  # src/cmd/admin/timeline/incident.h: INCIDENT_TURN_US
 from lab import Lab, boottime, wait_until
 
 WIDTH = 80

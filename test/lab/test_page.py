@@ -165,7 +165,7 @@ def test_who_may_look():
 def sections():
     """All places in the runbooks that the programs and pages refer to: {runbook: places}."""
     found = set()
-    for path in ("cluster/explain.h", "web/live.js"):
+    for path in ("cluster/explain.h", "dashboard/live.js"):
         with open(os.path.join(SCRIPTS, path), encoding="utf-8") as file:
             found |= set(re.findall(r'"(RB-\d{3}), ([^"]+)"', file.read()))
     return {book: [place for other, place in found if other == book] for book, _ in sorted(found)}

@@ -1,7 +1,7 @@
 /* The disk in memory: what fails, what rots, and what the next process is told of it. */
 #include <string.h>
 
-#include "sim/disk.h"
+#include "sim/environment/disk.h"
 #include "testing.h"
 
 static struct disk disk;

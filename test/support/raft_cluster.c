@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "session/command.h"
-#include "session/store.h"
+#include "store/command.h"
+#include "store/store.h"
 #include "support/state.h"
 
 struct packet {

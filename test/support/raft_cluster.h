@@ -9,7 +9,7 @@
 #include "base/prng.h"
 #include "base/queue.h"
 #include "consensus/consensus.h"
-#include "sim/disk.h"
+#include "sim/environment/disk.h"
 
 enum { RC_MAX = 7, RC_TAGS = 4096 };
 

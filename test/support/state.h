@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
-#include "session/archive.h"
-#include "session/state.h"
+#include "store/archive.h"
+#include "store/internal.h"
 
 /* Its members have agreed on the first state version, without the command that says so. */
 static inline enum status state_new(struct store **ret)

@@ -1,5 +1,5 @@
 /* What becomes of requests whose node dies, with and without a session. */
-#include "bridge_scene.h"
+#include "bridge_fixture.h"
 
 /* --- Sessions --------------------------------------------------------------------------------- */
 

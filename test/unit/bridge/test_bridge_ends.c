@@ -1,5 +1,5 @@
 /* Nodes that hold or refuse requests, and what the client itself says. */
-#include "bridge_scene.h"
+#include "bridge_fixture.h"
 
 /* --- Nodes ------------------------------------------------------------------------------------ */
 

@@ -1,7 +1,7 @@
 /* Lost disks, rolled-back disks, newcomers. */
 #include <string.h>
 
-#include "one_room.h"
+#include "node_fixture.h"
 #include "sim_cluster.h"
 #include "testing.h"
 

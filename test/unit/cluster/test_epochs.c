@@ -1,7 +1,7 @@
 /* Connections are told apart by their epochs: what comes late from an old one means nothing. */
 #include <string.h>
 
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 static void link(struct one_room *r, enum cluster_event_type type, uint64_t epoch)

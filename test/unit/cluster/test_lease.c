@@ -1,7 +1,7 @@
 /* The arithmetic of the lease and of the follower's verdict. */
 #include "cluster/lease.h"
 
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 /* 200 ms promised, less 1 % drift, less 10 ms guard. */

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "cluster/limits.h"
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 static void stranger(struct one_room *r, enum cluster_event_type type, struct buf *message)

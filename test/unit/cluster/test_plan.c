@@ -4,7 +4,7 @@
 
 #include "cluster/plan.h"
 #include "cluster/plan_name.h"
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 static struct one_room r;

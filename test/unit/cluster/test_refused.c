@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cluster/explain.h"
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 static const int64_t ATTEMPT_US = 200000;

@@ -1,5 +1,5 @@
 /* Confirmation rounds: what confirms one, and what never does. */
-#include "one_room.h"
+#include "node_fixture.h"
 #include "testing.h"
 
 static enum status open_round(struct one_room *r, uint64_t *round)

@@ -1,7 +1,7 @@
 /* What an operator is shown, and the two alarms that come from comparing evidence. */
 #include <string.h>
 
-#include "one_room.h"
+#include "node_fixture.h"
 #include "sim_cluster.h"
 #include "testing.h"
 

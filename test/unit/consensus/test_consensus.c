@@ -4,7 +4,7 @@
 
 #include "consensus/limits.h"
 #include "raft_cluster.h"
-#include "session/command.h"
+#include "store/command.h"
 #include "testing.h"
 
 enum { SEEDS = 200 };

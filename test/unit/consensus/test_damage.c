@@ -10,7 +10,7 @@
 #include <raft.h>
 
 #include "base/prng.h"
-#include "consensus/seal.h"
+#include "consensus/metadata_checksum.h"
 #include "disk_image.h"
 #include "disk_node.h"
 #include "testing.h"

@@ -4,8 +4,8 @@
 #include "consensus/limits.h"
 #include "consensus/wire_chunk.h"
 #include "raft_cluster.h"
-#include "session/image.h"
-#include "session/store.h"
+#include "store/snapshot.h"
+#include "store/store.h"
 #include "testing.h"
 
 static unsigned wants;        /* asked for, since the last look */

@@ -7,7 +7,7 @@
 #include "consensus/limits.h"
 #include "consensus/wire.h"
 #include "raft_cluster.h"
-#include "session/image.h"
+#include "store/snapshot.h"
 #include "testing.h"
 
 enum { RUNS = 12, MESSAGES = 3000 };

@@ -12,7 +12,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "../replica/one.h"
+#include "../replica/core_fixture.h"
 #include "frontend/probes.h"
 #include "testing.h"
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "conn_scene.h"
+#include "conn_fixture.h"
 #include "http/balance.h"
 
 static const struct {

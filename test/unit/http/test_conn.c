@@ -1,4 +1,4 @@
-#include "conn_scene.h"
+#include "conn_fixture.h"
 
 static const struct {
 	const char *sent;

@@ -1,7 +1,7 @@
 /* The alarm about disk space: on whoever has none, and on the leader that refuses writes. */
 #include <string.h>
 
-#include "one.h"
+#include "core_fixture.h"
 #include "testing.h"
 
 static void look(struct one *o, unsigned after_ms, bool majority_full, bool own_short)

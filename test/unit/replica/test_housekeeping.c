@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "session/command.h"
-#include "session/objects.h"
+#include "store/command.h"
+#include "store/objects.h"
 #include "support/state.h"
 #include "testing.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "one.h"
+#include "core_fixture.h"
 #include "testing.h"
 
 /* What was told, in its order. */

@@ -1,0 +1,161 @@
+/* Checkers of what MCP clients see. What doc/mcp.md allows is allowed, and nothing more. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim/checkers/internal.h"
+#include "sim/workloads/mcp_client.h"
+
+enum {
+	SETTLE_US = 3000000, /* a disturbance is felt for so long */
+	SILENT_US = 4000000, /* longer than any tool, also when it begins anew */
+};
+
+static const struct tool *tool_of(const struct tool_call *t)
+{
+	return tools_deed(t->caller->world, t->number)->tool;
+}
+
+/* All nodes were in order, and in sight of each other, all the time. */
+static bool was_calm(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+	const int64_t since_us = t->begun_us - SETTLE_US;
+	const struct checks *k = w->checks;
+
+	for (unsigned i = 0; i < w->n; i++) {
+		if (w->nodes[i].state != PROCESS_UP || w->nodes[i].start_us >= since_us)
+			return false;
+	}
+	return k->clique == (1U << w->n) - 1 && k->clique_us < since_us &&
+	       wires_whole_since(w, since_us);
+}
+
+static void check_done(const struct tool_call *t, const char *text)
+{
+	struct world *w = t->caller->world;
+	const struct deed *d = tools_deed(w, t->number);
+
+	if (d->memory != 0 && d->memory < t->memory)
+		world_fail(w, CHECK_CALL_MEMORY,
+		           "call %" PRIu64 " worked with memory %" PRIu64
+		           " after its client had met %" PRIu64,
+		           t->number, d->memory, t->memory);
+	if (t->caller->memory < d->memory)
+		t->caller->memory = d->memory;
+	if (!tools_returned(w, t->number, text))
+		world_fail(w, CHECK_CALL_STREAM,
+		           "call %" PRIu64 " is answered \"%s\", which no run returned", t->number,
+		           text);
+	/* Sent once more it is another call, unless nobody knew any more that the first was over.
+	 */
+	if (!d->tool->read_only && d->effects != d->wanted && (d->effects == 0 || was_calm(t)))
+		world_fail(w, CHECK_CALL_ONCE,
+		           "a client called %u times with number %" PRIu64
+		           ", was told that it is done, and it was %u times",
+		           d->wanted, t->number, d->effects);
+}
+
+static void check_unknown(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+
+	if (tool_of(t)->read_only)
+		world_fail(w, CHECK_CALL_UNKNOWN,
+		           "call %" PRIu64 " only reads, and its outcome is unknown", t->number);
+	if (was_calm(t))
+		world_fail(w, CHECK_CALL_UNKNOWN,
+		           "the outcome of call %" PRIu64 " is unknown, and no node was lost",
+		           t->number);
+}
+
+static void check_attempts_exhausted(const struct tool_call *t)
+{
+	if (!tool_of(t)->read_only || was_calm(t))
+		world_fail(t->caller->world, CHECK_CALL_ANSWERED,
+		           "call %" PRIu64
+		           " reached the failover limit, but cannot have been restarted",
+		           t->number);
+}
+
+/* Two runs of the call really sent different elicitations, and a failover was possible. */
+static bool has_diverged(const struct tool_call *t)
+{
+	const unsigned variants = tools_deed(t->caller->world, t->number)->asked_variants;
+
+	return (variants & (variants - 1)) != 0 && !was_calm(t);
+}
+
+void check_call_ended(const struct tool_call *t, const char *text, bool is_error)
+{
+	struct sim_stats *stats = &t->caller->world->stats;
+
+	if (strncmp(text, "Outcome unknown", 15) == 0) {
+		stats->calls[SIM_CALL_UNKNOWN]++;
+		check_unknown(t);
+	} else if (strstr(text, "failed after 3 attempts") != NULL) {
+		stats->calls[SIM_CALL_EXHAUSTED]++;
+		check_attempts_exhausted(t);
+	} else if (strstr(text, "requested different input") != NULL && has_diverged(t)) {
+		stats->calls[SIM_CALL_DIVERGED]++;
+	} else if (strcmp(text, TOOL_FAILURE) == 0 &&
+	           tools_deed(t->caller->world, t->number)->failures > 0) {
+		stats->calls[SIM_CALL_UPSTREAM_FAILED]++;
+	} else if (!is_error) {
+		stats->calls[SIM_CALL_ANSWERED]++;
+		check_done(t, text);
+	} else {
+		check_call_failed(t);
+	}
+}
+
+/* A majority of nodes in order was there all the time, if not always the same one. */
+static bool was_served(const struct tool_call *t)
+{
+	return live_electable(t->caller->world) &&
+	       t->caller->world->callers->outage_us + SETTLE_US < t->begun_us;
+}
+
+/* What clients do not notice behind a balancer that checks its nodes: doc/mcp.md. */
+static bool is_kept(const struct tool_call *t)
+{
+	const struct caller *c = t->caller;
+
+	if (c->balancer == BALANCER_PLAIN)
+		return false;
+	if (c->balancer == BALANCER_CHECKS && t->silenced)
+		return false;
+	if (mcp_resumes(c->version) && t->last[0] != '\0')
+		return true;
+	return c->balancer == BALANCER_REPEATS && !t->streams;
+}
+
+void check_call_failed(const struct tool_call *t)
+{
+	const struct caller *c = t->caller;
+	struct world *w = c->world;
+	const char *why = t->failed == NULL ? "an error" : t->failed;
+
+	w->stats.calls[SIM_CALL_FAILED]++;
+	if (strstr(why, "unknown") != NULL)
+		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and is unknown", c->session);
+	if (was_calm(t) || (was_served(t) && is_kept(t)))
+		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",
+		           t->number, was_calm(t) ? "calm" : "serving", why);
+}
+
+void check_call_waits(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+	const struct node *n = wire_served_by(&t->wire);
+	const int64_t since_us = w->now_us - SILENT_US;
+
+	/* Its tool waits for an answer that was lost, or is on its way to a node that died. */
+	if (t->silenced || (!wire_is_free(&t->side) && wire_served_by(&t->side) == NULL))
+		return;
+	if (n != NULL && tool_of(t)->read_only && t->wire.news_us < since_us &&
+	    w->callers->unserved_us < since_us && w->callers->outage_us < since_us &&
+	    wires_whole_since(w, since_us))
+		world_fail(w, CHECK_CALL_ANSWERED,
+		           "the client of call %" PRIu64 " has heard nothing from %s for %d ms",
+		           t->number, n->name, SILENT_US / 1000);
+}

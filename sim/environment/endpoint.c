@@ -1,0 +1,103 @@
+#include "sim/environment/endpoint.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "frontend/frontend.h"
+#include "frontend/probes.h"
+#include "gateway/gateway.h"
+#include "mcp/catalog.h"
+#include "sim/environment/loop.h"
+#include "sim/environment/system.h"
+#include "sim/workloads/tool.h"
+
+struct endpoint {
+	struct uv_loop_s loop;
+	struct catalog *catalog;
+	struct mcp *mcp;
+	struct frontend *frontend;
+};
+
+static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t len, struct buf *ret)
+{
+	const struct node *node = arg;
+
+	(void)page;
+	(void)bytes;
+	(void)len;
+	buf_printf(ret, "%s is %s\n", node->name, cluster_state_name(core_state(node->core)));
+	return 200;
+}
+
+static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct buf *ret)
+{
+	const struct node *node = arg;
+
+	(void)page;
+	buf_printf(ret, "%s stands still for %lld us\n", node->name, (long long)still_us);
+	return 503;
+}
+
+void endpoint_open(struct node *node)
+{
+	static const struct route routes[] = {MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
+	const struct core_ops core = system_core(node);
+	const struct frontend_ops ops = {.arg = node,
+	                                 .page = on_page,
+	                                 .page_alone = on_page_alone,
+	                                 .now_us = core.now_us,
+	                                 .wall_ms = core.wall_ms,
+	                                 .random = core.random};
+	struct frontend_config config = {.owner = core_origin(node->core),
+	                                 .secret = prng_next(&node->random)};
+	struct endpoint *e = calloc(1, sizeof *e);
+	enum status st;
+
+	assert(e != NULL);
+	loop_init(&e->loop, node);
+	node->loop = &e->loop;
+	st = catalog_new(&e->catalog);
+	if (st == ST_OK)
+		tools_offer(node, e->catalog);
+	if (st == ST_OK)
+		st = mcp_new(&(struct mcp_config){.catalog = e->catalog,
+		                                  .operators = true,
+		                                  .token = "",
+		                                  .hosts = "",
+		                                  .secret = "of all nodes"},
+		             &e->mcp);
+	config.routes = routes;
+	config.services[0] = (struct frontend_service){&mcp_service, e->mcp};
+	if (st == ST_OK)
+		st = frontend_open(&e->loop, &config, &ops, node->clients, &e->frontend);
+	assert(st == ST_OK);
+	(void)st;
+}
+
+static struct endpoint *endpoint_of(const struct node *node)
+{
+	return node->loop == NULL ? NULL : CONTAINER_OF(node->loop, struct endpoint, loop);
+}
+
+void endpoint_turned(struct node *node, int64_t due_us)
+{
+	const struct endpoint *e = endpoint_of(node);
+
+	if (e != NULL)
+		frontend_turned(e->frontend, due_us);
+}
+
+void endpoint_close(struct node *node)
+{
+	struct endpoint *e = endpoint_of(node);
+
+	if (e == NULL)
+		return;
+	frontend_close(e->frontend);
+	frontend_free(e->frontend);
+	mcp_free(e->mcp);
+	tools_check_released(node);
+	catalog_free(e->catalog);
+	node->loop = NULL;
+	free(e);
+}

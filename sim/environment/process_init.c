@@ -1,0 +1,90 @@
+/* What a simulated machine is when it is new: its settings, clock and empty disk. */
+#include <string.h>
+
+#include "sim/environment/process.h"
+#include "sim/workloads/object.h"
+
+/* One of three was started to join, with a vote or without; the others wait for an order. */
+static void configure_standby(struct node *node)
+{
+	static const enum join_wish wishes[] = {JOIN_NO, JOIN_NO,      JOIN_NO,
+	                                        JOIN_NO, JOIN_STANDBY, JOIN_VOTER};
+	struct cluster_config *c = &node->config.cluster;
+
+	memcpy(c->expected[c->n_expected++], node->name, NODE_NAME_MAX);
+	c->join = wishes[prng_next(&node->random) % 6];
+}
+
+static void configure(struct world *w, struct node *node, struct prng *p)
+{
+	static const unsigned elections[] = {250, 250, 250, 150, 400};
+	struct cluster_config *c = &node->config.cluster;
+	unsigned election = elections[prng_next(p) % 5];
+
+	node->config.election_ms = election;
+	node->config.election_max_ms = 2000;
+	node->config.heartbeat_ms = election / 10;
+	node->config.snapshot_threshold = (unsigned)prng_range(p, 12, 200);
+	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
+	node->config.reads_by_lease = prng_next(p) % 5 == 0;
+	node->config.request_timeout_us = 5000000;
+	node->config.orphan_us = THING_ORPHAN_US;
+	if (election != 250) { /* in two worlds of five the members compare their states */
+		node->config.audit_us = 2000000;
+		node->config.scrub_us = 20000000;
+	}
+	c->n_expected = w->plan.nodes;
+	c->quorum_size = w->plan.nodes;
+	c->heartbeat_interval_us = (int64_t)node->config.heartbeat_ms * 1000;
+	c->detection_us = (int64_t)election * 1000;
+	c->shutdown_delay_us = prng_range(p, 1000000, 10000000);
+	c->force_shutdown = prng_next(p) % 3 == 0;
+	c->start_period_us = 10000000;
+	c->lease_guard_us = 10000;
+	c->promise_max_us = 2000000;
+	c->standby_after_us = prng_next(p) % 4 == 0 ? 0 : prng_range(p, 1000000, 5000000);
+	if (prng_next(p) % 3 == 0) /* chunks travel in many pieces */
+		node->config.block_bytes = (uint32_t)prng_range(p, 1000, 8000);
+	for (unsigned i = 0; i < w->plan.nodes; i++)
+		(void)snprintf(c->expected[i], NODE_NAME_MAX, "erlmcp@n%u", i + 1);
+	if (node->at >= w->plan.nodes) /* a standby expects itself, too: nobody else does */
+		configure_standby(node);
+}
+
+void process_init(struct world *w, unsigned at)
+{
+	struct node *node = &w->nodes[at];
+	/* The same configuration on every node. */
+	struct prng shared = world_stream(w->plan.seed, 3);
+	int64_t latency_us;
+
+	node->world = w;
+	node->at = at;
+	node->random = world_stream(w->plan.seed, 16 + at);
+	(void)snprintf(node->name, sizeof node->name, "erlmcp@n%u", at + 1);
+	node->clock.value_us = prng_range(&node->random, 1, INT64_C(1000000000));
+	node->clock.asked_us = -1;
+	node->clock.wall_ms = INT64_C(1700000000000) + prng_range(&node->random, -5000, 5000);
+	node->clock.drift_ppm = prng_range(&node->random, -200, 200);
+	configure(w, node, &shared);
+	memcpy(node->config.cluster.self, node->name, NODE_NAME_MAX);
+	queue_init(&node->inbox);
+	disk_init(&node->disk);
+	disk_init(&node->home_disk);
+	latency_us = prng_range(&node->random, 100, 2000);
+	node->disk.latency_min_us = latency_us / 2;
+	node->disk.latency_max_us = 2 * latency_us;
+	for (unsigned i = 0; i < SIM_COPIES; i++)
+		disk_init(&node->copies[i]);
+	world_turn_at(node, INT64_MAX);
+}
+
+void process_know_everybody(struct node *node)
+{
+	struct cluster_config *c = &node->config.cluster;
+	const struct world *w = node->world;
+
+	for (unsigned i = 0; i < w->n; i++)
+		memcpy(c->expected[i], w->nodes[i].name, NODE_NAME_MAX);
+	c->n_expected = w->n;
+}

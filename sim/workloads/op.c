@@ -1,0 +1,184 @@
+#include "sim/workloads/op.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/prng.h"
+#include "store/limits.h"
+
+/* Where in a command the operation's own value stands. */
+enum { NO_TEXT = COMMAND_TEXTS };
+
+static const struct {
+	const char *name;
+	bool reads;
+	enum command_type type; /* of a command that is made of numbers and texts */
+	unsigned text;          /* which of these the operation's value is */
+} kinds[OP_KINDS] = {
+    [OP_CREATE] = {.name = "create"},
+    [OP_PUT] = {.name = "put"},
+    [OP_READ] = {.name = "get", .reads = true},
+    [OP_DELETE] = {.name = "delete"},
+    [OP_COUNT] = {.name = "count", .reads = true},
+    [OP_OPEN] = {.name = "open"},
+    [OP_USE] = {.name = "use", .reads = true},
+    [OP_CLAIM] = {.name = "claim"},
+    [OP_END] = {.name = "end"},
+    [OP_APPEND] = {"append", false, COMMAND_APPEND, 0},
+    [OP_TRIM] = {"trim", false, COMMAND_TRIM, NO_TEXT},
+    [OP_REPLAY] = {.name = "replay", .reads = true},
+    [OP_ASK] = {"question", false, COMMAND_ASK, 0},
+    [OP_ANSWER] = {"answer", false, COMMAND_ANSWER, 0},
+    [OP_DISMISS] = {"dismiss", false, COMMAND_DISMISS, NO_TEXT},
+    [OP_QUESTION] = {.name = "answered?", .reads = true},
+    [OP_MINT] = {"mint", false, COMMAND_HANDLE_CREATE, 1},
+    [OP_SET] = {"set", false, COMMAND_HANDLE_PUT, 0},
+    [OP_SHOW] = {.name = "show", .reads = true},
+    [OP_DROP] = {"drop", false, COMMAND_HANDLE_DELETE, NO_TEXT},
+    [OP_TASK] = {"task", false, COMMAND_TASK_CREATE, 2},
+    [OP_STEP] = {"step", false, COMMAND_TASK_UPDATE, 0},
+    [OP_FINISH] = {"finish", false, COMMAND_TASK_UPDATE, 1},
+    [OP_CANCEL] = {"cancel", false, COMMAND_TASK_CANCEL, NO_TEXT},
+    [OP_TAKE] = {"take", false, COMMAND_TASK_CLAIM, NO_TEXT},
+    [OP_POLL] = {.name = "poll", .reads = true},
+    [OP_FORGET] = {"forget", false, COMMAND_TASK_DELETE, NO_TEXT},
+};
+
+const char *op_name(enum op_kind kind)
+{
+	return kinds[kind].name;
+}
+
+bool op_reads(enum op_kind kind)
+{
+	return kinds[kind].reads;
+}
+
+static bool makes(const struct op *op)
+{
+	return op->kind == OP_CREATE || op->kind == OP_OPEN || op->kind == OP_MINT ||
+	       op->kind == OP_TASK;
+}
+
+void op_identify(const struct op *op, struct command_head *head, uint8_t request[OP_REQUEST_MAX])
+{
+	struct prng bits = {.state = op->id};
+	const uint64_t words[2] = {prng_next(&bits), prng_next(&bits)};
+	char text[OP_REQUEST_MAX];
+
+	head->request_id = request;
+	if (makes(op)) {
+		memcpy(request, words, sizeof words);
+		head->request_id_len = CREATE_ID_BYTES;
+	} else if ((op->thing + op->session) % 2 == 0) {
+		head->sequence = op->nth;
+	} else {
+		head->request_id_len = (size_t)snprintf(text, sizeof text, "%" PRIu64, op->nth);
+		memcpy(request, text, sizeof text);
+	}
+}
+
+bool op_sent(const struct op *op, const struct session_id *id, const struct command *cmd)
+{
+	uint8_t request[OP_REQUEST_MAX];
+	struct command_head head = {0};
+
+	op_identify(op, &head, request);
+	return cmd->head.sequence == head.sequence &&
+	       cmd->head.request_id_len == head.request_id_len &&
+	       (head.request_id_len == 0 ||
+	        memcmp(cmd->head.request_id, request, head.request_id_len) == 0) &&
+	       memcmp(&cmd->id, id, sizeof *id) == 0;
+}
+
+/* --- Large texts --------------------------------------------------------------------- */
+
+bool op_may_be_large(enum op_kind kind)
+{
+	return kind == OP_PUT || (kinds[kind].type != 0 && kinds[kind].text != NO_TEXT &&
+	                          kind != OP_STEP); /* its text is a message, which is short */
+}
+
+static const uint8_t *large_text(const struct op *op)
+{
+	static uint64_t words[OP_LARGE_BYTES / sizeof(uint64_t)];
+
+	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+		words[i] = op->id;
+	return (const uint8_t *)words;
+}
+
+uint64_t op_text_sum(const struct op *op)
+{
+	return command_text_sum(large_text(op), OP_LARGE_BYTES);
+}
+
+uint64_t op_text(const uint8_t *bytes, size_t len)
+{
+	uint64_t id = OP_TORN;
+
+	if (len != sizeof id && len != OP_LARGE_BYTES)
+		return OP_TORN;
+	memcpy(&id, bytes, sizeof id);
+	/* Each word is like the one before it. */
+	return memcmp(bytes, bytes + sizeof id, len - sizeof id) == 0 ? id : OP_TORN;
+}
+
+void op_encode_part(struct buf *b, const struct command_head *head, const struct op *op,
+                    const struct session_id *upload, unsigned part)
+{
+	const size_t at = (size_t)part * UPLOAD_PART_BYTES;
+	const size_t left = OP_LARGE_BYTES - at;
+	struct command_fields f = {.numbers = {OP_LARGE_BYTES, part}};
+
+	f.texts[0].at = large_text(op) + at;
+	f.texts[0].len = left < UPLOAD_PART_BYTES ? left : UPLOAD_PART_BYTES;
+	command_fields(b, head, COMMAND_UPLOAD, upload, &f);
+}
+
+/* --------------------------------------------------------------------------------------- */
+
+static void encode_fields(struct buf *b, const struct command_head *head, const struct op *op,
+                          const struct session_id *id)
+{
+	struct command_fields f = {.numbers = {op->numbers[0], op->numbers[1], op->numbers[2]}};
+
+	if (kinds[op->kind].text < COMMAND_TEXTS && !op->large)
+		f.texts[kinds[op->kind].text] =
+		    (struct bytes_view){(const uint8_t *)&op->id, sizeof op->id};
+	command_fields(b, head, kinds[op->kind].type, id, &f);
+}
+
+void op_encode(struct buf *b, const struct command_head *head, const struct op *op,
+               const struct session_id *id)
+{
+	const struct session_attrs attrs = {.info = (const uint8_t *)"{}",
+	                                    .info_len = 2,
+	                                    .owner = op->numbers[0],
+	                                    .ttl_ms = op->numbers[1]};
+	const struct command_key key = {.bytes = (const uint8_t *)"v", .len = 1};
+
+	assert(!op_reads(op->kind));
+	switch (op->kind) {
+	case OP_PUT:
+		command_put(b, head, id, &key, (const uint8_t *)&op->id,
+		            op->large ? 0 : sizeof op->id);
+		break;
+	case OP_CREATE:
+	case OP_OPEN:
+		command_create(b, head, id, &attrs);
+		break;
+	case OP_CLAIM:
+		command_claim(b, head, id, op->numbers[0]);
+		break;
+	case OP_DELETE:
+	case OP_END:
+		command_delete(b, head, id);
+		break;
+	default:
+		encode_fields(b, head, op, id);
+		break;
+	}
+}

@@ -1,0 +1,85 @@
+/* Which argument of a call was wrong, for who typed it: by the names that the registry gives them.
+ */
+#include <string.h>
+
+#include "api/api.h"
+#include "store/store.h"
+
+enum { TEXT_ARGUMENT_MAX = 4096 };
+
+static bool is_id(const struct term *t)
+{
+	struct session_id id;
+	char text[64];
+	size_t len;
+
+	return term_text(t, text, sizeof text, &len) == ST_OK &&
+	       session_id_parse(text, len, &id) == ST_OK;
+}
+
+static bool is_text(const struct term *t)
+{
+	char text[TEXT_ARGUMENT_MAX];
+	size_t len;
+
+	return term_text(t, text, sizeof text, &len) != ST_INVALID;
+}
+
+static bool is_number(const struct term *t)
+{
+	return term_type(t) == TERM_INT && term_int_value(t) >= 0;
+}
+
+static bool is_map(const struct term *t)
+{
+	return term_type(t) == TERM_MAP;
+}
+
+static bool is_atom(const struct term *t)
+{
+	return term_type(t) == TERM_ATOM;
+}
+
+/* Names that mean the same everywhere; what has another one is not judged. */
+static const struct {
+	const char *name;
+	bool (*fits)(const struct term *t);
+	const char *wanted;
+} kinds[] = {
+    {"Id", is_id, "an id, as create returns it"},
+    {"Key", is_text, "a binary, string or atom"},
+    {"Stream", is_number, "a number of 0 or more"},
+    {"Number", is_number, "a number of 0 or more"},
+    {"Count", is_number, "a number of 0 or more"},
+    {"Epoch", is_number, "a number of 0 or more"},
+    {"QuestionId", is_number, "a number of 0 or more"},
+    {"SinceMs", is_number, "a number of 0 or more"},
+    {"Options", is_map, "a map"},
+    {"Changes", is_map, "a map"},
+    {"Node", is_atom, "an atom: 'name@host'"},
+};
+
+static const char *wanted(const char *name, size_t len, const struct term *t)
+{
+	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+		if (strlen(kinds[i].name) == len && strncmp(kinds[i].name, name, len) == 0)
+			return kinds[i].fits(t) ? NULL : kinds[i].wanted;
+	}
+	return NULL;
+}
+
+unsigned api_wrong_argument(const struct api_entry *entry, const struct term *const args[],
+                            const char **ret_wanted)
+{
+	const char *name = entry->args;
+
+	for (unsigned i = 0; i < entry->arity; i++) {
+		const size_t len = strcspn(name, ",");
+
+		*ret_wanted = wanted(name, len, args[i]);
+		if (*ret_wanted != NULL)
+			return i + 1;
+		name += len + (name[len] == '\0' ? 0 : strlen(", "));
+	}
+	return 0;
+}

@@ -1,0 +1,160 @@
+#include "cmd/admin/doctor/mtu.h"
+
+#include <ifaddrs.h>
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+/* What tunnels leave of 1500 bytes: PPPoE, VXLAN, WireGuard, several of them, and the least that
+ * IPv6 allows. */
+static const unsigned sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
+                                 1400, 1380, 1350, 1300, 1280, 1200, 576};
+
+enum {
+	SIZES = sizeof sizes / sizeof sizes[0],
+	PACKET_MAX = 9000,
+	CONNECT_MS = 300,
+	ARRIVE_MS = 300, /* a few repetitions, too */
+	LOOK_MS = 20,
+	TCP_HEADER = 20,
+	TIMESTAMPS = 12,
+};
+
+static unsigned headers(int fd, int family)
+{
+	struct tcp_info info = {0};
+	socklen_t len = sizeof info;
+	const unsigned ip = family == AF_INET6 ? 40 : 20;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
+		return ip + TCP_HEADER;
+	return ip + TCP_HEADER + ((info.tcpi_options & TCPI_OPT_TIMESTAMPS) != 0 ? TIMESTAMPS : 0);
+}
+
+static int connect_soon(const struct addrinfo *at)
+{
+	const int fd = socket(at->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	const int yes = 1;
+
+	if (fd < 0)
+		return -1;
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+	(void)connect(fd, at->ai_addr, at->ai_addrlen);
+	return fd;
+}
+
+/* Whoever is called gets a length that is never reached, and zeros. */
+static void send_packet(int fd, unsigned bytes)
+{
+	static const char content[PACKET_MAX] = {'\xff', '\xff'};
+
+	(void)send(fd, content, bytes, MSG_NOSIGNAL);
+}
+
+/* Acknowledged, or answered in any way. */
+static bool has_arrived(int fd)
+{
+	struct pollfd p = {.fd = fd, .events = POLLIN};
+	int left = 0;
+
+	return poll(&p, 1, 0) == 1 || (ioctl(fd, SIOCOUTQ, &left) == 0 && left == 0);
+}
+
+static void pause_ms(long ms)
+{
+	const struct timespec pause = {.tv_nsec = ms * 1000000};
+
+	(void)nanosleep(&pause, NULL);
+}
+
+/* The interface that has this connection's own address. */
+static void name_device(int fd, char ret[64])
+{
+	struct sockaddr_storage own = {0};
+	socklen_t len = sizeof own;
+	struct ifaddrs *all = NULL;
+
+	ret[0] = '\0';
+	if (getsockname(fd, (struct sockaddr *)&own, &len) != 0 || getifaddrs(&all) != 0)
+		return;
+	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
+		const struct sockaddr_in *a = (const struct sockaddr_in *)(const void *)i->ifa_addr;
+		const struct sockaddr_in *b = (const struct sockaddr_in *)(const void *)&own;
+		const struct sockaddr_in6 *a6 = (const struct sockaddr_in6 *)(const void *)a;
+		const struct sockaddr_in6 *b6 = (const struct sockaddr_in6 *)(const void *)&own;
+
+		if (a == NULL || a->sin_family != own.ss_family)
+			continue;
+		if (own.ss_family == AF_INET ? a->sin_addr.s_addr == b->sin_addr.s_addr
+		                             : memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0)
+			(void)snprintf(ret, 64, "%s", i->ifa_name);
+	}
+	freeifaddrs(all);
+}
+
+/* What this host believes to be possible there. */
+static unsigned own_size(int fd, int family)
+{
+	int mtu = 0;
+	socklen_t len = sizeof mtu;
+
+	if (family == AF_INET6)
+		(void)getsockopt(fd, IPPROTO_IPV6, IPV6_MTU, &mtu, &len);
+	else
+		(void)getsockopt(fd, IPPROTO_IP, IP_MTU, &mtu, &len);
+	return mtu > 0 ? (unsigned)mtu : 0;
+}
+
+static bool await_all(const struct pollfd *fds, bool (*is_so)(int fd), long ms)
+{
+	size_t n = 0;
+
+	for (long waited = 0; n < SIZES && waited < ms; waited += LOOK_MS) {
+		pause_ms(LOOK_MS);
+		for (n = 0; n < SIZES && is_so(fds[n].fd); n++)
+			;
+	}
+	return n == SIZES;
+}
+
+static bool is_connected(int fd)
+{
+	struct pollfd p = {.fd = fd, .events = POLLOUT};
+
+	return poll(&p, 1, 0) == 1;
+}
+
+void doctor_size(const struct addrinfo *at, struct passing *ret)
+{
+	struct pollfd fds[SIZES];
+
+	memset(ret, 0, sizeof *ret);
+	for (size_t i = 0; i < SIZES; i++)
+		fds[i].fd = connect_soon(at);
+	if (await_all(fds, is_connected, CONNECT_MS)) {
+		ret->own = own_size(fds[0].fd, at->ai_family);
+		name_device(fds[0].fd, ret->device);
+		for (size_t i = 0; i < SIZES; i++) {
+			if (sizes[i] <= ret->own)
+				send_packet(fds[i].fd,
+				            sizes[i] - headers(fds[i].fd, at->ai_family));
+		}
+		(void)await_all(fds, has_arrived, ARRIVE_MS);
+		for (size_t i = 0; i < SIZES && ret->most == 0; i++) {
+			if (sizes[i] <= ret->own && has_arrived(fds[i].fd))
+				ret->most = sizes[i];
+		}
+	}
+	for (size_t i = 0; i < SIZES; i++) {
+		if (fds[i].fd >= 0)
+			(void)close(fds[i].fd);
+	}
+}

@@ -1,0 +1,145 @@
+/* Processes of ours at the other side: each runs one function, as erpc:call/4 has it done, and is
+ * linked to us, so it ends with the connection.
+ *
+ *     we    SPAWN_REQUEST of erpc:execute_call(Ref, Module, Function, Args)
+ *     they  SPAWN_REPLY with its pid; what it sends us; MONITOR_P_EXIT with {Ref, return, Value},
+ *           {Ref, error, Reason, Stack}, {Ref, exit | throw, Reason}, or why it was ended
+ *     we    EXIT2 with kill, when nobody waits any more */
+#include <assert.h>
+
+#include "base/arena.h"
+#include "erlang/dist/service_internal.h"
+
+/* At which we hear from it. */
+static const struct term *ear(const struct services *s, struct arena *a, uint64_t id)
+{
+	return control_pid(a, &s->self, CONTROL_PID_OURS + id);
+}
+
+static const struct term *args_with(struct arena *a, const struct term *args,
+                                    const struct term *last)
+{
+	const int64_t n = term_length(args);
+	const struct term **items = arena_alloc(a, ((size_t)n + 1) * sizeof(const struct term *));
+
+	assert(n >= 0);
+	if (items == NULL)
+		return NULL;
+	for (int64_t i = 0; i < n; i++, args = term_tail(args))
+		items[i] = term_head(args);
+	items[n] = last;
+	return term_list(a, items, (size_t)n + 1);
+}
+
+struct message services_spawn(const struct services *s, struct arena *a, uint64_t id,
+                              const struct service_function *f)
+{
+	const struct term *ref = control_ref(a, &s->self, id);
+	const struct term *me = ear(s, a, id);
+	const struct term *options[] = {term_atom(a, "link"), term_atom(a, "monitor")};
+	const struct term *what =
+	    term_tuple3(a, term_atom(a, "erpc"), term_atom(a, "execute_call"), term_int(a, 4));
+	const struct term *args[] = {ref, term_atom(a, f->module), term_atom(a, f->function),
+	                             f->hears ? args_with(a, f->args, me) : f->args};
+	const struct term *control[] = {term_int(a, CONTROL_SPAWN_REQUEST),
+	                                ref,
+	                                me,
+	                                f->group_leader,
+	                                what,
+	                                term_list(a, options, 2)};
+	struct message m = {term_tuple(a, control, 6), term_list(a, args, 4)};
+
+	if (m.payload == NULL)
+		m.control = NULL;
+	return m;
+}
+
+struct message services_kill(const struct services *s, struct arena *a, uint64_t id,
+                             const struct term *pid)
+{
+	const struct term *kill = term_atom(a, "kill");
+	const struct term *me = ear(s, a, id);
+
+	if (s->payload_exit)
+		return (struct message){term_tuple3(a, term_int(a, CONTROL_PAYLOAD_EXIT2), me, pid),
+		                        kill};
+	return (struct message){service_tuple4(a, term_int(a, CONTROL_EXIT2), me, pid, kill), NULL};
+}
+
+/* What erpc:execute_call/4 ended with. */
+static struct service_outcome outcome_of(const struct term *ref, const struct term *reason)
+{
+	static const char *const classes[] = {"error", "exit", "throw"};
+	const struct term *how;
+
+	if (service_is_type(reason, TERM_TUPLE) && term_tuple_size(reason) >= 3 &&
+	    term_compare(term_element(reason, 0), ref, true) == 0) {
+		how = term_element(reason, 1);
+		if (term_is_atom(how, "return"))
+			return (struct service_outcome){NULL, term_element(reason, 2)};
+		for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++) {
+			if (term_is_atom(how, classes[i]))
+				return (struct service_outcome){classes[i],
+				                                term_element(reason, 2)};
+		}
+	}
+	return (struct service_outcome){"exit", reason};
+}
+
+/* {SPAWN_REPLY, ReqId, To, Flags, Result}: a pid, or an atom that says why not. */
+static bool on_reply(const struct services *s, const struct term *control,
+                     struct service_result *ret)
+{
+	ret->result = term_element(control, 4);
+	ret->event = SERVICE_SPAWNED;
+	if (term_type(ret->result) != TERM_PID) {
+		ret->event = SERVICE_ENDED;
+		ret->outcome = (struct service_outcome){"exit", ret->result};
+	}
+	return control_ref_number(term_element(control, 1), &s->self, &ret->id);
+}
+
+/* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or its reason as a payload. */
+static bool on_down(const struct services *s, const struct term *control, const struct term *reason,
+                    struct service_result *ret)
+{
+	const struct term *ref = term_element(control, 3);
+
+	if (reason == NULL || !control_ref_number(ref, &s->self, &ret->id))
+		return false;
+	ret->event = SERVICE_ENDED;
+	ret->outcome = outcome_of(ref, reason);
+	return true;
+}
+
+/* {SEND, Unused, ToPid}, {SEND_SENDER, FromPid, ToPid} */
+static bool on_said(const struct services *s, const struct message *in, struct service_result *ret)
+{
+	if (in->payload == NULL ||
+	    !control_pid_number(term_element(in->control, 2), &s->self, &ret->id) ||
+	    ret->id < CONTROL_PID_OURS)
+		return false;
+	ret->id -= CONTROL_PID_OURS;
+	ret->event = SERVICE_SAID;
+	ret->result = in->payload;
+	return true;
+}
+
+bool service_spawn_heard(const struct services *s, const struct message *in, int op, size_t size,
+                         struct service_result *ret)
+{
+	struct service_result r = {.event = SERVICE_NOTHING};
+	bool heard = false;
+
+	if (op == CONTROL_SPAWN_REPLY && size == 5)
+		heard = on_reply(s, in->control, &r);
+	else if (op == CONTROL_MONITOR_P_EXIT && size == 5)
+		heard = on_down(s, in->control, term_element(in->control, 4), &r);
+	else if (op == CONTROL_PAYLOAD_MONITOR_P_EXIT && size == 4)
+		heard = on_down(s, in->control, in->payload, &r);
+	else if ((op == CONTROL_SEND || op == CONTROL_SEND_SENDER) && size == 3)
+		heard = on_said(s, in, &r);
+	if (heard)
+		*ret = r;
+	return heard;
+}

@@ -1,0 +1,518 @@
+/* Opening, closing and asking the net; its one timer. See net.h and internal.h. */
+#include "erlang/net/net.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "erlang/dist/control.h"
+#include "erlang/epmd/register.h"
+#include "erlang/net/internal.h"
+#include "net/socket.h"
+
+int64_t net_now(const struct net *n)
+{
+	return (int64_t)uv_now(n->loop);
+}
+
+void net_trace(struct net *n, const char *fmt, ...)
+{
+	char text[512];
+	va_list args;
+
+	if (n->ops.trace == NULL)
+		return;
+	va_start(args, fmt);
+	vsnprintf(text, sizeof text, fmt, args);
+	va_end(args);
+	n->ops.trace(n->ops.arg, text);
+}
+
+void net_refused(struct net *n, const char *node, const char *address, const char *why)
+{
+	uint64_t left_out;
+	char text[256];
+
+	n->n_refused++;
+	if (n->ops.refused == NULL ||
+	    !refusals_tell(&n->refusals, net_now(n), node, address, why, &left_out))
+		return;
+	if (left_out > 0) {
+		snprintf(text, sizeof text, "%s (%llu more were refused that are not told)", why,
+		         (unsigned long long)left_out);
+		why = text;
+	}
+	n->ops.refused(n->ops.arg, node, address, why);
+}
+
+uint64_t net_refusals(const struct net *n)
+{
+	return n->n_refused;
+}
+
+static int64_t earlier(int64_t x, int64_t y)
+{
+	return x < y ? x : y;
+}
+
+static void net_tick(uv_timer_t *timer)
+{
+	struct net *n = timer->data;
+	int64_t now = net_now(n);
+	int64_t next = INT64_MAX;
+	struct queue *pos;
+	struct queue *after;
+
+	n->timer_at_ms = INT64_MAX;
+	QUEUE_EACH (pos, after, &n->conns)
+		next = earlier(next, conn_tick(CONTAINER_OF(pos, struct net_conn, queue), now));
+	next = earlier(next, net_requests_tick(n, now));
+	QUEUE_EACH (pos, after, &n->peers) {
+		struct net_peer *p = CONTAINER_OF(pos, struct net_peer, queue);
+
+		next = earlier(next, peer_tick(p, now));
+		peer_maybe_forget(p);
+	}
+	net_wake_at(n, next);
+}
+
+void net_wake_at(struct net *n, int64_t at_ms)
+{
+	int64_t now = net_now(n);
+	int rc;
+
+	if (n->closing || at_ms >= n->timer_at_ms)
+		return;
+	n->timer_at_ms = at_ms;
+	rc = uv_timer_start(&n->timer, net_tick, at_ms > now ? (uint64_t)(at_ms - now) : 0, 0);
+	assert(rc == 0);
+}
+
+void net_flush(struct net *n)
+{
+	struct queue *front;
+
+	while ((front = queue_front(&n->dirty)) != NULL)
+		link_flush(CONTAINER_OF(front, struct net_conn, dirty));
+}
+
+static void net_before_wait(uv_prepare_t *prepare)
+{
+	net_flush(prepare->data);
+}
+
+static void net_after_wait(uv_check_t *check)
+{
+	net_flush(check->data);
+}
+
+static void net_registered(void *arg, bool taken, const char *text)
+{
+	struct net *n = arg;
+
+	if (taken)
+		net_refused(n, n->config.name, "EPMD", text);
+	else
+		net_trace(n, "%s", text);
+}
+
+static enum status config_check(const struct net_config *config, const char **why)
+{
+	if (!dist_name_valid(config->name)) {
+		*why = "the node name is not of the form name@host";
+		return ST_INVALID;
+	}
+	if (config->n_members > NET_MEMBERS_MAX) {
+		*why = "too many members";
+		return ST_LIMIT;
+	}
+	if (config->ticktime_s == 0 || config->member_silence_ms == 0) {
+		*why = "net_ticktime and the silence of members must be greater than 0";
+		return ST_INVALID;
+	}
+	return ST_OK;
+}
+
+/* The first free port of the range: "a busy port: next one". */
+static enum status listen_in_range(const struct net_config *config, int *ret_fd, uint16_t *ret_port,
+                                   const char **why)
+{
+	enum status st = ST_INVALID;
+
+	*why = "inet_dist_listen_min is greater than inet_dist_listen_max: exchange them";
+	for (unsigned port = config->listen_min; port <= config->listen_max; port++) {
+		st = net_socket_listen(config->interface, (uint16_t)port, ret_fd);
+		if (st == ST_OK)
+			*ret_port = (uint16_t)port;
+		if (st != ST_EXISTS)
+			break;
+	}
+	if (st == ST_EXISTS)
+		*why =
+		    "every port from inet_dist_listen_min to inet_dist_listen_max is in use: stop "
+		    "what listens there or widen the range";
+	else if (st == ST_INVALID && config->listen_min <= config->listen_max)
+		*why =
+		    "inet_dist_use_interface is not an address of this host: use one of its own, "
+		    "or leave the setting out to listen on all";
+	else if (st == ST_REFUSED)
+		*why = "cannot listen between inet_dist_listen_min and inet_dist_listen_max: ports "
+		       "below 1024 need privileges";
+	else if (st != ST_OK && st != ST_INVALID)
+		*why = "cannot open the distribution socket: check the limit on open files, and "
+		       "that the kernel supports the address family";
+	return st;
+}
+
+static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_config *config,
+                     const struct net_ops *ops)
+{
+	n->loop = loop;
+	n->config = *config;
+	n->ops = *ops;
+	snprintf(n->alive, sizeof n->alive, "%.*s", (int)strcspn(config->name, "@"), config->name);
+	net_socket_random(&n->creation, sizeof n->creation);
+	net_socket_random(&n->jitter, sizeof n->jitter);
+	/* 0 to 3 are the creations of nodes from before version 6. */
+	n->creation = n->creation < 4 ? 4 : n->creation;
+	n->timer_at_ms = INT64_MAX;
+	queue_init(&n->peers);
+	queue_init(&n->conns);
+	queue_init(&n->dirty);
+	queue_init(&n->requests);
+	queue_init(&n->names);
+}
+
+/* libuv calls that cannot fail with arguments of ours. */
+static void must(int rc)
+{
+	assert(rc == 0);
+}
+
+static void net_start_handles(struct net *n)
+{
+	n->timer.data = n;
+	n->prepare.data = n;
+	n->check.data = n;
+	must(uv_timer_init(n->loop, &n->timer));
+	must(uv_prepare_init(n->loop, &n->prepare));
+	must(uv_check_init(n->loop, &n->check));
+	must(uv_prepare_start(&n->prepare, net_before_wait));
+	must(uv_check_start(&n->check, net_after_wait));
+	n->handles += 3;
+}
+
+/* Takes the socket on success. */
+static enum status net_start_listener(struct net *n, int fd)
+{
+	const struct listener_ops ops = {
+	    .arg = n, .came = conn_came, .leave = conn_leave, .refused = conn_refused};
+	enum status st;
+
+	assert(n->n_listeners < sizeof n->listeners / sizeof n->listeners[0]);
+	st = listener_open(n->loop, fd, n->places, &ops, &n->listeners[n->n_listeners]);
+	n->handles += st == ST_OK;
+	n->n_listeners += st == ST_OK;
+	return st;
+}
+
+/* The distribution's port, and the places behind it. */
+static enum status net_start_listening(struct net *n, const char **why)
+{
+	const unsigned strangers = listener_places(DIST_STRANGERS_MAX, LISTENER_STRANGERS);
+	const struct places_limits limits = {
+	    .most = DIST_STRANGERS_MAX + NET_FOREIGN_MAX + NET_MEMBERS_MAX,
+	    .loans = strangers,
+	    .per_address =
+	        strangers < DIST_STRANGERS_PER_ADDRESS ? strangers : DIST_STRANGERS_PER_ADDRESS,
+	    .grace_ms = PLACES_GRACE_MS};
+	enum status st;
+	int fd;
+
+	st = listen_in_range(&n->config, &fd, &n->port, why);
+	if (st != ST_OK)
+		return st;
+	st = places_new(&limits, &n->places);
+	if (st == ST_OK)
+		st = net_start_listener(n, fd);
+	if (st == ST_OK)
+		return ST_OK;
+	*why = "the distribution's port cannot be served: out of memory or descriptors";
+	places_free(n->places);
+	close(fd);
+	return st;
+}
+
+static void net_start_loopback(struct net *n, const char *loopback)
+{
+	enum status st;
+	int fd;
+
+	st = net_socket_listen(loopback, n->port, &fd);
+	if (st == ST_EXISTS) {
+		net_trace(n, "port %u of %s is taken: tools on this host must use %s", n->port,
+		          loopback, n->config.interface);
+	} else if (st == ST_OK && net_start_listener(n, fd) != ST_OK) {
+		net_trace(n, "%s cannot be served: out of memory or descriptors", loopback);
+		close(fd);
+	}
+}
+
+/* RB-008's manual check comes over loopback, whatever interface the distribution is bound to. */
+static void net_start_loopbacks(struct net *n)
+{
+	union address interface;
+
+	if (!address_parse(n->config.interface, 0, &interface) || address_is_any(&interface) ||
+	    address_is_loopback(&interface))
+		return;
+	net_start_loopback(n, "127.0.0.1");
+	net_start_loopback(n, "::1");
+}
+
+static enum status net_start_epmd(struct net *n)
+{
+	struct epmd_node node = {.port = n->port,
+	                         .node_type = EPMD_NODE_HIDDEN,
+	                         .highest = DIST_VERSION_HIGH,
+	                         .lowest = DIST_VERSION_LOW};
+	enum status st;
+
+	memcpy(node.name, n->alive, sizeof node.name);
+	st = epmd_register_open(n->loop, n->config.epmd_port, &node, net_registered, n,
+	                        &n->registration);
+	n->handles += st == ST_OK;
+	return st;
+}
+
+enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
+                     const struct net_ops *ops, struct net **ret, const char **why)
+{
+	struct net *n;
+	enum status st = config_check(config, why);
+
+	if (st != ST_OK)
+		return st;
+	*why = "out of memory";
+	n = calloc(1, sizeof *n);
+	if (n == NULL)
+		return ST_NOMEM;
+	net_socket_no_sigpipe();
+	net_init(n, loop, config, ops);
+	n->read_buffer = malloc(NET_READ_MAX);
+	if (n->read_buffer == NULL) {
+		st = ST_NOMEM;
+		goto err_net;
+	}
+	if (config->listen) {
+		st = net_start_listening(n, why);
+		if (st != ST_OK)
+			goto err_read_buffer;
+		net_start_loopbacks(n);
+	}
+	net_start_handles(n);
+	/* From here on nothing fails: a member or a registration that could not be begun for
+	 * want of memory is what the caller sees as missing. */
+	for (size_t i = 0; i < config->n_members; i++) {
+		if (net_member_add(n, config->members[i]) != ST_OK)
+			net_trace(n, "member %s cannot be added", config->members[i]);
+	}
+	if (config->listen && config->epmd && net_start_epmd(n) != ST_OK)
+		net_trace(n, "cannot register with EPMD: out of memory");
+	*ret = n;
+	return ST_OK;
+
+err_read_buffer:
+	free(n->read_buffer);
+err_net:
+	free(n);
+	return st;
+}
+
+void net_maybe_closed(struct net *n)
+{
+	struct queue *front;
+
+	if (!n->closing || n->handles > 0 || n->closed)
+		return;
+	n->closed = true;
+	while ((front = queue_front(&n->peers)) != NULL)
+		peer_free(CONTAINER_OF(front, struct net_peer, queue));
+	free(n->read_buffer);
+	n->read_buffer = NULL;
+	places_free(n->places);
+	if (n->closed_cb != NULL)
+		n->closed_cb(n->closed_arg);
+}
+
+static void net_handle_closed(uv_handle_t *handle)
+{
+	struct net *n = handle->data;
+
+	n->handles--;
+	net_maybe_closed(n);
+}
+
+static void net_part_closed(void *arg)
+{
+	struct net *n = arg;
+
+	n->handles--;
+	net_maybe_closed(n);
+}
+
+void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	assert(!n->closing);
+	net_flush(n);
+	n->closing = true;
+	n->closed_cb = closed_cb;
+	n->closed_arg = arg;
+	net_requests_close(n);
+	QUEUE_EACH (pos, after, &n->peers)
+		peer_attempt_drop(CONTAINER_OF(pos, struct net_peer, queue));
+	QUEUE_EACH (pos, after, &n->conns)
+		conn_close(CONTAINER_OF(pos, struct net_conn, queue), "this node stops");
+	if (n->registration != NULL)
+		epmd_register_close(n->registration, net_part_closed, n);
+	for (size_t i = 0; i < n->n_listeners; i++)
+		listener_close(n->listeners[i], net_part_closed, n);
+	uv_close((uv_handle_t *)&n->timer, net_handle_closed);
+	uv_close((uv_handle_t *)&n->prepare, net_handle_closed);
+	uv_close((uv_handle_t *)&n->check, net_handle_closed);
+}
+
+void net_free(struct net *n)
+{
+	assert(n == NULL || n->closed);
+	free(n);
+}
+
+uint16_t net_port(const struct net *n)
+{
+	return n->port;
+}
+
+uint32_t net_creation(const struct net *n)
+{
+	return n->creation;
+}
+
+static const enum link_class classes[NET_CLASSES] = {
+    [NET_URGENT] = LINK_URGENT, [NET_NORMAL] = LINK_NORMAL, [NET_BULK] = LINK_BULK};
+
+size_t net_backlog(struct net *n, const char *node, enum net_class klass)
+{
+	const struct net_peer *p = peer_find(n, node);
+
+	return p == NULL || p->up == NULL ? 0 : p->up->out.queued[classes[klass]];
+}
+
+enum status net_send(struct net *n, const char *node, enum net_class klass, const uint8_t *bytes,
+                     size_t len)
+{
+	const struct net_peer *p = peer_find(n, node);
+	uint8_t head[CONTROL_BINARY_HEAD];
+	struct link_parts parts;
+	enum status st;
+
+	if (p == NULL || !p->member || p->up == NULL || p->up->state != CONN_UP)
+		return ST_CLOSED;
+	if (len > LINK_MESSAGE_MAX)
+		return ST_LIMIT;
+	control_binary_head(head, len);
+	parts.control = (struct link_chunk){p->up->member_head.base, p->up->member_head.len};
+	parts.payload = (struct link_chunk){head, sizeof head};
+	parts.tail = (struct link_chunk){bytes, len};
+	st = link_out_message(&p->up->out, classes[klass], &parts);
+	if (st == ST_OK)
+		link_dirty(p->up);
+	return st;
+}
+
+enum status net_member_add(struct net *n, const char *node)
+{
+	struct net_peer *p;
+	enum status st;
+
+	if (!dist_name_valid(node) || strcmp(node, n->config.name) == 0)
+		return ST_INVALID;
+	st = peer_get(n, node, &p);
+	if (st != ST_OK || p->member)
+		return st;
+	p->member = true;
+	dial_alive(&p->dial, net_now(n));
+	net_wake_at(n, net_now(n));
+	/* A link that it had as a foreign node begins anew as a member's. */
+	if (p->up != NULL)
+		conn_close(p->up, "became a member");
+	return ST_OK;
+}
+
+void net_member_remove(struct net *n, const char *node)
+{
+	struct net_peer *p = peer_find(n, node);
+
+	if (p == NULL || !p->member)
+		return;
+	peer_attempt_drop(p);
+	if (p->up != NULL)
+		conn_close(p->up, "no member any more");
+	life_drop(p);
+	p->member = false;
+	net_wake_at(n, net_now(n));
+}
+
+size_t net_foreign(const struct net *n, char ret[][NET_NAME_MAX], size_t cap)
+{
+	const struct queue *pos;
+	size_t count = 0;
+
+	for (pos = n->peers.next; pos != &n->peers && count < cap; pos = pos->next) {
+		const struct net_peer *p =
+		    (const struct net_peer *)((const char *)pos - offsetof(struct net_peer, queue));
+
+		if (!p->member && p->up != NULL)
+			memcpy(ret[count++], p->name, NET_NAME_MAX);
+	}
+	return count;
+}
+
+static void link_status(const struct net_peer *p, struct net_link_status *ret)
+{
+	memset(ret, 0, sizeof *ret);
+	memcpy(ret->node, p->name, sizeof ret->node);
+	ret->member = p->member;
+	ret->reconnects = p->reconnects > 0 ? p->reconnects - 1 : 0;
+	ret->bytes_in = p->past_in;
+	ret->bytes_out = p->past_out;
+	if (p->up == NULL)
+		return;
+	ret->up = true;
+	ret->epoch = p->up->epoch;
+	ret->bytes_in += p->up->bytes_in;
+	ret->bytes_out += p->up->bytes_out;
+	ret->queued = link_out_queued(&p->up->out);
+	memcpy(ret->address, p->up->address, sizeof ret->address);
+}
+
+size_t net_links(const struct net *n, struct net_link_status *ret, size_t cap)
+{
+	const struct queue *pos;
+	size_t count = 0;
+
+	for (pos = n->peers.next; pos != &n->peers && count < cap; pos = pos->next) {
+		const struct net_peer *p =
+		    (const struct net_peer *)((const char *)pos - offsetof(struct net_peer, queue));
+
+		if (p->member || p->up != NULL)
+			link_status(p, &ret[count++]);
+	}
+	return count;
+}

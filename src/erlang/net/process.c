@@ -1,0 +1,123 @@
+/* Processes of ours at other nodes: erlang/dist/service_spawn.c says how. They wait among the other
+ * requests (rpc.c) for their connection, their end and their time. */
+#include <assert.h>
+
+#include "base/arena.h"
+#include "erlang/net/internal.h"
+#include "erlang/term/term.h"
+
+static enum status encode(struct net_request *q, const struct net_function *f)
+{
+	const struct term *call[5];
+	struct arena arena;
+	struct arena *a = &arena;
+	const struct term *all;
+	enum status st;
+
+	arena_init(a, SERVICE_ARENA_MAX);
+	call[0] = term_atom(a, f->module);
+	call[1] = term_atom(a, f->function);
+	call[2] = f->args;
+	call[3] = f->group_leader;
+	call[4] = term_bool(a, f->hears);
+	all = term_tuple(a, call, 5);
+	st = all == NULL ? ST_NOMEM : term_encode(all, &q->call);
+	arena_close(a);
+	return st;
+}
+
+struct message process_message(const struct net_request *q, const struct net_conn *c,
+                               struct arena *a, const struct term *call)
+{
+	const struct service_function f = {.module = term_atom_text(term_element(call, 0)),
+	                                   .function = term_atom_text(term_element(call, 1)),
+	                                   .args = term_element(call, 2),
+	                                   .group_leader = term_element(call, 3),
+	                                   .hears = term_is_atom(term_element(call, 4), "true")};
+
+	return services_spawn(&c->services, a, q->id, &f);
+}
+
+enum status net_spawn(struct net *n, const char *node, const struct net_function *f,
+                      const struct net_process_ops *ops, uint64_t *ret_id)
+{
+	struct net_request *q = request_new(n, NULL);
+	enum status st = q == NULL ? ST_NOMEM : encode(q, f);
+
+	assert(ops->ended != NULL);
+	if (st == ST_OK) {
+		q->process = *ops;
+		st = request_start(n, node, f->timeout_ms, q);
+	}
+	if (st == ST_OK)
+		*ret_id = q->id;
+	else
+		request_free(q);
+	return st;
+}
+
+void process_kill(const struct net_request *q)
+{
+	const struct term *pid;
+	struct message message;
+	struct arena arena;
+	size_t used;
+
+	if (q->pid.len == 0 || q->conn->state != CONN_UP)
+		return;
+	/* A connection that does not take this is at its end, and the process with it. */
+	arena_init(&arena, LINK_MESSAGE_MAX);
+	if (term_decode(&arena, q->pid.base, q->pid.len, &used, &pid) == ST_OK) {
+		message = services_kill(&q->conn->services, &arena, q->id, pid);
+		if (message.control != NULL)
+			(void)!link_send_message(q->conn, &message);
+	}
+	arena_close(&arena);
+}
+
+void net_kill(struct net *n, uint64_t id)
+{
+	struct queue *pos;
+	struct queue *after;
+
+	QUEUE_EACH (pos, after, &n->requests) {
+		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
+
+		if (q->id != id)
+			continue;
+		q->process = (struct net_process_ops){.arg = NULL};
+		/* One that was only asked for is killed when it says who it is. */
+		if (!q->sent || q->pid.len > 0)
+			request_end(n, q, NULL, NULL);
+		return;
+	}
+}
+
+static void on_spawned(struct net *n, struct net_request *q, const struct term *pid)
+{
+	if (term_encode(pid, &q->pid) != ST_OK)
+		buf_reset(&q->pid); /* then it cannot be killed, and ends with its connection */
+	else if (q->process.ended == NULL)
+		request_end(n, q, NULL, NULL);
+}
+
+void net_process_heard(struct net *n, const struct service_result *r)
+{
+	struct net_request *q = request_find(n, r->id);
+	struct net_process_ops ops;
+
+	if (q == NULL || q->ping_cb != NULL || q->rpc_cb != NULL)
+		return;
+	ops = q->process;
+	if (r->event == SERVICE_SPAWNED) {
+		on_spawned(n, q, r->result);
+	} else if (r->event == SERVICE_SAID && ops.said != NULL) {
+		ops.said(ops.arg, r->result);
+	} else if (r->event == SERVICE_ENDED) {
+		q->process = (struct net_process_ops){.arg = NULL};
+		buf_reset(&q->pid);
+		request_end(n, q, NULL, NULL);
+		if (ops.ended != NULL)
+			ops.ended(ops.arg, r->outcome.klass, r->outcome.value, NULL);
+	}
+}

@@ -1,0 +1,79 @@
+#include "frontend/router.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/buf.h"
+#include "frontend/internal.h"
+
+static bool leads_to(const struct route *r, const struct http_text *path)
+{
+	const size_t len = strlen(r->path);
+
+	if (len == 1 || r->path[len - 1] != '/')
+		return http_text_is(path, r->path);
+	return path->len > len && memcmp(path->at, r->path, len) == 0;
+}
+
+const struct route *route_of(const struct frontend *f, const struct http_head *head)
+{
+	const struct route *r = f->config.routes;
+
+	while (r->path != NULL && !leads_to(r, &head->path))
+		r++;
+	return r->path == NULL ? NULL : r;
+}
+
+static void refuse(struct frontend *f, uint64_t connection, unsigned code, struct buf *text,
+                   const struct http_field *fields)
+{
+	struct http_answer a = {.code = code,
+	                        .type = "text/plain; charset=utf-8",
+	                        .fields = fields,
+	                        .body = text->base,
+	                        .len = text->len};
+
+	frontend_answer(f, connection, &a);
+	buf_close(text);
+}
+
+static void not_found(struct frontend *f, uint64_t connection)
+{
+	const struct route *r;
+	struct buf text;
+
+	buf_init(&text, 4096);
+	buf_printf(&text, "There is nothing at this path. There is:\n");
+	for (r = f->config.routes; r->path != NULL; r++) {
+		if (r->help != NULL)
+			buf_printf(&text, "  %-9s %s\n", r->path, r->help);
+	}
+	refuse(f, connection, 404, &text, NULL);
+}
+
+static void not_allowed(struct frontend *f, uint64_t connection, const struct route *r)
+{
+	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
+	struct http_field allow[] = {{"Allow", ""}, {NULL, NULL}};
+	char list[40] = "";
+	struct buf text;
+	size_t len = 0;
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+		if (r->verbs & 1U << i)
+			len += (size_t)snprintf(list + len, sizeof list - len, "%s%s",
+			                        len == 0 ? "" : ", ", names[i]);
+	}
+	allow[0].value = list;
+	buf_init(&text, 128);
+	buf_printf(&text, "This path takes %s.\n", list);
+	refuse(f, connection, 405, &text, allow);
+}
+
+void route_refuse(struct frontend *f, uint64_t connection, const struct route *r)
+{
+	if (r == NULL)
+		not_found(f, connection);
+	else
+		not_allowed(f, connection, r);
+}

@@ -1,0 +1,104 @@
+#include "mcp/headers.h"
+
+#include <string.h>
+
+#include <openssl/evp.h>
+
+#include "mcp/protocol.h"
+
+static const char encoded[] = "=?base64?";
+
+bool head_is_plain(const char *value)
+{
+	const size_t len = strlen(value);
+
+	for (size_t i = 0; i < len; i++) {
+		if (value[i] < 0x20 || value[i] > 0x7e)
+			return false;
+	}
+	return len == 0 || (value[0] != ' ' && value[len - 1] != ' ' &&
+	                    strncmp(value, encoded, sizeof encoded - 1) != 0);
+}
+
+void head_put(struct buf *b, const char *name, const char *value)
+{
+	const size_t len = strlen(value);
+	uint8_t *room;
+
+	if (head_is_plain(value)) {
+		buf_printf(b, "%s: %s\n", name, value);
+		return;
+	}
+	buf_printf(b, "%s: %s", name, encoded);
+	/* It ends with a NUL, which is written over. */
+	room = buf_extend(b, (len + 2) / 3 * 4 + 1);
+	if (room == NULL)
+		return;
+	(void)EVP_EncodeBlock(room, (const uint8_t *)value, (int)len);
+	b->len--;
+	buf_printf(b, "?=\n");
+}
+
+/* Arguments that are headers, too: those with x-mcp-header in the tool's schema. */
+static void put_arguments(struct buf *b, const json_t *tool, const json_t *arguments)
+{
+	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");
+	const char *name;
+	json_t *property;
+
+	json_object_foreach (properties, name, property) {
+		const char *label = json_string_value(json_object_get(property, "x-mcp-header"));
+		const json_t *value = json_object_get(arguments, name);
+		char field[128];
+		struct buf text;
+
+		if (label == NULL || value == NULL || json_is_null(value) ||
+		    strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+		                  "!#$%&'*+-.^_`|~") != strlen(label))
+			continue;
+		(void)snprintf(field, sizeof field, "Mcp-Param-%s", label);
+		buf_init(&text, SIZE_MAX);
+		if (json_is_string(value))
+			buf_bytes(&text, json_string_value(value), json_string_length(value));
+		else
+			rpc_put_value(&text, value);
+		if (buf_text(&text) != NULL)
+			head_put(b, field, buf_text(&text));
+		buf_close(&text);
+	}
+}
+
+bool head_is_named(const struct rpc_message *message, const char **ret)
+{
+	static const struct {
+		const char *method;
+		const char *name;
+	} named[] = {{"tools/call", "name"},     {"prompts/get", "name"},
+	             {"resources/read", "uri"},  {"tasks/get", "taskId"},
+	             {"tasks/update", "taskId"}, {"tasks/cancel", "taskId"}};
+
+	for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+		if (strcmp(named[i].method, message->method) != 0)
+			continue;
+		*ret = json_string_value(json_object_get(message->params, named[i].name));
+		return true;
+	}
+	return false;
+}
+
+void head_put_message(struct buf *b, const struct rpc_message *message, const json_t *tools)
+{
+	const json_t *params = message->params;
+	const char *version = json_string_value(
+	    json_object_get(json_object_get(params, "_meta"), MCP_META("protocolVersion")));
+	const char *name;
+
+	head_put(b, "MCP-Protocol-Version", version == NULL ? "" : version);
+	head_put(b, "Mcp-Method", message->method);
+	if (head_is_named(message, &name) && name != NULL)
+		head_put(b, "Mcp-Name", name);
+	if (strcmp(message->method, "tools/call") == 0)
+		put_arguments(
+		    b, json_object_get(tools, json_string_value(json_object_get(params, "name"))),
+		    json_object_get(params, "arguments"));
+}

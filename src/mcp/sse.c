@@ -1,0 +1,88 @@
+#include "mcp/sse.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+void event_id(const struct event_place *p, const char *anything, char ret[EVENT_ID_MAX])
+{
+	int n = snprintf(ret, EVENT_ID_MAX, "%08" PRIx32 "-%" PRIu64, p->stream, p->number);
+
+	if (p->progress >= 0)
+		n += snprintf(ret + n, (size_t)(EVENT_ID_MAX - n), "-%.17g", p->progress);
+	if (anything[0] != '\0')
+		(void)snprintf(ret + n, (size_t)(EVENT_ID_MAX - n), "_%s", anything);
+}
+
+/* Digits up to end. False: there are others, or too many. */
+static bool take_number(const char **at, const char *end, int base, uint64_t max, uint64_t *ret)
+{
+	const char *const digits = base == 16 ? "0123456789abcdef" : "0123456789";
+	const char *from = *at;
+	uint64_t v = 0;
+
+	for (; *at < end; (*at)++) {
+		const char *digit = **at == '\0' ? NULL : strchr(digits, **at);
+
+		if (digit == NULL)
+			break;
+		if (v > (max - (uint64_t)(digit - digits)) / (uint64_t)base)
+			return false;
+		v = v * (uint64_t)base + (uint64_t)(digit - digits);
+	}
+	*ret = v;
+	return *at > from;
+}
+
+static bool take_progress(const char *at, size_t len, double *ret)
+{
+	char text[32] = "";
+	char *rest;
+
+	if (len == 0 || len >= sizeof text)
+		return false;
+	memcpy(text, at, len);
+	/* What strtod() takes beyond what we write is not ours. */
+	if (strspn(text, "0123456789.e+-") != len)
+		return false;
+	errno = 0;
+	*ret = strtod(text, &rest);
+	return *rest == '\0' && errno == 0 && isfinite(*ret) && *ret >= 0;
+}
+
+bool event_id_parse(const char *text, size_t len, struct event_place *ret)
+{
+	const char *salt = memchr(text, '_', len);
+	const char *end = salt == NULL ? text + len : salt;
+	struct event_place p = {.progress = -1};
+	uint64_t stream;
+
+	if (len >= EVENT_ID_MAX || !take_number(&text, end, 16, UINT32_MAX, &stream) ||
+	    text == end || *text++ != '-' || !take_number(&text, end, 10, INT64_MAX, &p.number))
+		return false;
+	p.stream = (uint32_t)stream;
+	if (text < end &&
+	    (*text != '-' || !take_progress(text + 1, (size_t)(end - text - 1), &p.progress)))
+		return false;
+	*ret = p;
+	return true;
+}
+
+void event_put(struct buf *b, const char *id, int retry_ms, struct bytes_view data)
+{
+	if (id != NULL)
+		buf_printf(b, "id: %s\n", id);
+	if (retry_ms >= 0)
+		buf_printf(b, "retry: %d\n", retry_ms);
+	buf_printf(b, "data: ");
+	buf_bytes(b, data.at, data.len);
+	buf_printf(b, "\n\n");
+}
+
+void event_comment(struct buf *b)
+{
+	buf_printf(b, ":\n\n");
+}

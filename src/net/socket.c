@@ -1,0 +1,153 @@
+/* Sockets and their options; see socket.h. */
+#include "net/socket.h"
+
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/address.h"
+#include "net/limits.h"
+#include "net/listener.h"
+
+/* Options of Linux 6.15 and 6.16 that the headers of older systems do not name (tcp(7)). */
+#ifndef TCP_RTO_MAX_MS
+#define TCP_RTO_MAX_MS 44
+#endif
+#ifndef TCP_RTO_MIN_US
+#define TCP_RTO_MIN_US 45
+#endif
+#ifndef TCP_DELACK_MAX_US
+#define TCP_DELACK_MAX_US 46
+#endif
+
+static void set_int(int fd, int level, int option, int value)
+{
+	/* A kernel without the option makes the link less prompt, not wrong. */
+	(void)setsockopt(fd, level, option, &value, sizeof value);
+}
+
+static enum status listen_on(const union address *address, int *ret_fd)
+{
+	int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	enum status st;
+
+	if (fd < 0)
+		return errno == EAFNOSUPPORT ? ST_UNSUPPORTED : ST_IO;
+	set_int(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+	if (address->any.sa_family == AF_INET6)
+		set_int(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0); /* whatever the system's default */
+	if (bind(fd, &address->any, address_len(address)) == 0 &&
+	    listen(fd, LISTENER_BACKLOG) == 0) {
+		*ret_fd = fd;
+		return ST_OK;
+	}
+	st = errno == EADDRINUSE      ? ST_EXISTS
+	     : errno == EADDRNOTAVAIL ? ST_INVALID
+	     : errno == EACCES        ? ST_REFUSED
+	                              : ST_IO;
+	close(fd);
+	return st;
+}
+
+enum status net_socket_listen(const char *address, uint16_t port, int *ret_fd)
+{
+	const char *const places[] = {"::", "0.0.0.0"};
+	enum status st = ST_INVALID;
+	union address at;
+
+	if (address[0] != '\0')
+		return address_parse(address, port, &at) ? listen_on(&at, ret_fd) : ST_INVALID;
+	for (size_t i = 0; i < 2 && st != ST_OK && st != ST_EXISTS; i++)
+		st = address_parse(places[i], port, &at) ? listen_on(&at, ret_fd) : ST_INVALID;
+	return st;
+}
+
+const char *net_socket_listen_error(enum status st)
+{
+	if (st == ST_EXISTS)
+		return "address already in use";
+	if (st == ST_INVALID)
+		return "not an address of this host";
+	if (st == ST_REFUSED)
+		return "permission denied (ports below 1024 need CAP_NET_BIND_SERVICE)";
+	return status_text(st);
+}
+
+void net_socket_tune(int fd, unsigned user_timeout_ms)
+{
+	set_int(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+	set_int(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, NET_NOTSENT_LOWAT);
+	set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (int)user_timeout_ms);
+	/* Heartbeats are a thin stream: without this each loss doubles the wait for the next. */
+	set_int(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
+	/* A lost segment is repeated after tens of milliseconds, not after the usual 200: several
+	 * repetitions fit into the shortest election timeout. */
+	set_int(fd, IPPROTO_TCP, TCP_RTO_MIN_US, NET_RTO_MIN_US);
+	set_int(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, NET_RTO_MAX_MS);
+	set_int(fd, IPPROTO_TCP, TCP_DELACK_MAX_US, NET_DELACK_MAX_US);
+	set_int(fd, SOL_SOCKET, SO_KEEPALIVE, 0);
+}
+
+void net_socket_tune_clients(int fd)
+{
+	set_int(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+	set_int(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+	set_int(fd, IPPROTO_TCP, TCP_KEEPIDLE, NET_CLIENT_ASKED_S);
+	set_int(fd, IPPROTO_TCP, TCP_KEEPINTVL, NET_CLIENT_ASKED_AGAIN_S);
+	set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, NET_CLIENT_LOST_MS);
+}
+
+/* The kernel's word: it got a FIN, and nothing since; or a reset behind a FIN, because we wrote to
+ * who was gone. That is EPIPE, and a reset alone is ECONNRESET (tcp_reset() in Linux). */
+bool net_socket_ended(int fd)
+{
+	struct tcp_info info = {0};
+	socklen_t len = sizeof info;
+	int error = 0;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+	    info.tcpi_state == TCP_CLOSE_WAIT)
+		return true;
+	len = sizeof error;
+	return getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 && error == EPIPE;
+}
+
+bool net_socket_ends(int fd, union address *ret_own, union address *ret_other)
+{
+	union address own;
+	union address other;
+	socklen_t own_len = sizeof own;
+	socklen_t other_len = sizeof other;
+
+	if (getsockname(fd, &own.any, &own_len) != 0 ||
+	    getpeername(fd, &other.any, &other_len) != 0)
+		return false;
+	*ret_own = address_from(&own.any);
+	*ret_other = address_from(&other.any);
+	return true;
+}
+
+void net_socket_no_sigpipe(void)
+{
+	(void)signal(SIGPIPE, SIG_IGN);
+}
+
+void net_socket_random(void *ret, size_t len)
+{
+	char *at = ret;
+
+	while (len > 0) {
+		ssize_t n = getrandom(at, len, 0);
+
+		if (n < 0 && errno != EINTR)
+			abort(); /* no randomness: no challenge would be a secret */
+		if (n > 0) {
+			at += n;
+			len -= (size_t)n;
+		}
+	}
+}

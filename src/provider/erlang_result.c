@@ -1,0 +1,124 @@
+#include "provider/erlang_result.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/json_text.h"
+#include "base/utf8.h"
+#include "erlang/term/term.h"
+#include "erlang/term/term_json.h"
+#include "mcp/jsonrpc.h"
+#include "provider/result.h"
+
+enum { PRINTED_DEPTH = 30, PRINTED_MAX = 64 << 10 }; /* beyond it nobody reads on */
+
+/* As unicode:characters_to_binary/1. False: it is no text. */
+/* NOLINTNEXTLINE(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
+static bool put_text(struct buf *b, const struct term *t)
+{
+	uint8_t bytes[4];
+
+	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
+		const struct term *item = term_head(t);
+
+		if (term_type(item) == TERM_INT && utf8_is_code_point(term_int_value(item)))
+			buf_bytes(b, bytes, utf8_write(bytes, (uint32_t)term_int_value(item)));
+		else if (!put_text(b, item))
+			return false;
+	}
+	if (term_type(t) != TERM_BINARY || term_bit_size(t) % 8 != 0)
+		return term_type(t) == TERM_NIL;
+	buf_bytes(b, term_binary_bytes(t).base, term_binary_bytes(t).len);
+	return true;
+}
+
+/* Text, or as the shell prints it. */
+static void put_any(struct buf *b, const struct term *t)
+{
+	const struct term_print_options as = {
+	    .pretty = true, .unicode = true, .column = 1, .depth = PRINTED_DEPTH};
+	const size_t before = b->len;
+
+	if (put_text(b, t))
+		return;
+	b->len = before;
+	term_print_with(b, t, &as);
+}
+
+void erlang_reason(const struct term *reason, char why[ERLANG_WHY_MAX])
+{
+	struct buf b;
+
+	buf_init(&b, PRINTED_MAX);
+	put_any(&b, reason);
+	(void)snprintf(why, ERLANG_WHY_MAX, "%s",
+	               buf_text(&b) == NULL ? "its reason is too long" : buf_text(&b));
+	buf_close(&b);
+	for (char *at = why; (at = strpbrk(at, "\r\n")) != NULL;)
+		*at = ' ';
+}
+
+static bool are_objects(const json_t *list)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (list, i, one) {
+		if (!json_is_object(one))
+			return false;
+	}
+	return true;
+}
+
+static bool put_json(const struct term *value, enum offer_kind kind, struct buf *said)
+{
+	json_t *j = json_of_term(value);
+
+	if (json_is_array(j) && are_objects(j))
+		j = json_pack("{s:o}", output_known_by[kind], j);
+	if (j == NULL)
+		return false;
+	rpc_put_value(said, j);
+	json_decref(j);
+	return true;
+}
+
+bool erlang_result(const struct term *value, enum offer_kind kind, struct buf *said,
+                   char why[ERLANG_WHY_MAX])
+{
+	const enum term_type type = term_type(value);
+
+	if (type == TERM_TUPLE && term_tuple_size(value) == 2 &&
+	    term_is_atom(term_element(value, 0), "error")) {
+		erlang_reason(term_element(value, 1), why);
+		return false;
+	}
+	if (type != TERM_MAP && type != TERM_CONS) {
+		put_any(said, value);
+		return true;
+	}
+	if (type == TERM_CONS && put_text(said, value))
+		return true;
+	buf_reset(said);
+	if (put_json(value, kind, said))
+		return true;
+	(void)snprintf(why, ERLANG_WHY_MAX,
+	               "its result has no JSON: use maps, lists, numbers, atoms and binaries with "
+	               "UTF-8");
+	return false;
+}
+
+json_t *erlang_message(const struct term *message)
+{
+	json_t *j = term_type(message) == TERM_CONS ? NULL : json_of_term(message);
+	struct buf b;
+
+	if (j != NULL)
+		return j;
+	buf_init(&b, PRINTED_MAX);
+	put_any(&b, message);
+	if (buf_text(&b) != NULL)
+		j = json_text(buf_text(&b));
+	buf_close(&b);
+	return j;
+}

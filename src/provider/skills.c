@@ -1,0 +1,384 @@
+#include "provider/skills.h"
+
+#include <errno.h>
+#include <fts.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/evp.h>
+
+#include "mcp/jsonrpc.h"
+#include "mcp/skill.h"
+#include "provider/provider.h"
+
+static const char manifest[] = "SKILL.md";
+
+/* One file of the folder. */
+struct file {
+	char *path;         /* below the folder; owned */
+	json_t *head;       /* of a SKILL.md; owned; else NULL */
+	json_t *entry;      /* its uri, digest and size, as its skill lists it; owned */
+	struct buf content; /* owned */
+	bool offered;
+};
+
+struct skills {
+	struct provider provider;
+	struct file *files; /* in the order of the folder; owned */
+	size_t n;
+	size_t bytes; /* of all files */
+};
+
+/* --- Answers --------------------------------------------------------------------------------- */
+
+/* Standard base64. NULL: out of memory. */
+static json_t *blob_of(struct bytes_view content)
+{
+	const size_t len = (content.len + 2) / 3 * 4;
+	char *text = malloc(len + 1);
+	json_t *blob;
+
+	if (text == NULL)
+		return NULL;
+	(void)EVP_EncodeBlock((uint8_t *)text, content.at, (int)content.len);
+	blob = json_stringn(text, len);
+	free(text);
+	return blob;
+}
+
+static json_t *contents_of(const struct offer *o)
+{
+	const struct file *file = o->work;
+	const struct bytes_view content = buf_view(&file->content);
+	json_t *text = json_stringn(content.len == 0 ? "" : (const char *)content.at, content.len);
+	const char *key = text == NULL ? "blob" : "text"; /* what is no UTF-8 is no text */
+
+	if (text == NULL)
+		text = blob_of(content);
+	return json_pack("{s:[{s:s, s:O, s:o}]}", "contents", "uri", o->name, "mimeType",
+	                 json_object_get(o->text, "mimeType"), key, text);
+}
+
+static void begin(struct provider *p, struct call *c)
+{
+	json_t *result = c->offer->kind == OFFER_SKILL ? json_pack("{s:O}", "skill", c->offer->text)
+	                                               : contents_of(c->offer);
+	struct buf text;
+
+	(void)p;
+	buf_init(&text, SIZE_MAX);
+	if (result != NULL)
+		rpc_put_value(&text, result);
+	if (result != NULL && buf_status(&text) == ST_OK)
+		call_end(c, buf_view(&text));
+	else
+		call_fail(c, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+	buf_close(&text);
+	json_decref(result);
+}
+
+/* Each call ends before begin() returns. */
+static void cancel(struct provider *p, struct call *c)
+{
+	(void)p;
+	(void)c;
+}
+
+/* --- What clients are told -------------------------------------------------------------------- */
+
+static const char *leaf_of(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash == NULL ? path : slash + 1;
+}
+
+/* skill://PATH, with what a path of a URI cannot have as it stands (RFC 3986, section 3.3). */
+static void put_uri(struct buf *b, const char *path)
+{
+	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	                              "0123456789-._~!$&'()*+,;=:@/";
+
+	buf_printf(b, "skill://");
+	for (; *path != '\0'; path++) {
+		if (strchr(allowed, *path) != NULL)
+			buf_u8(b, (uint8_t)*path);
+		else
+			buf_printf(b, "%%%02X", (unsigned)(uint8_t)*path);
+	}
+}
+
+static json_t *digest_of(struct bytes_view content)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE];
+	char text[sizeof "sha256:" + (size_t)2 * EVP_MAX_MD_SIZE] = "sha256:";
+	size_t at = strlen(text);
+	unsigned len = 0;
+
+	if (EVP_Digest(content.at, content.len, hash, &len, EVP_sha256(), NULL) != 1)
+		return NULL;
+	for (unsigned i = 0; i < len; i++)
+		at += (size_t)snprintf(text + at, sizeof text - at, "%02x", hash[i]);
+	return json_string(text);
+}
+
+static const char *type_of(const struct file *f)
+{
+	static const char *const known[][2] = {
+	    {".md", "text/markdown"},  {".json", "application/json"}, {".html", "text/html"},
+	    {".csv", "text/csv"},      {".png", "image/png"},         {".jpg", "image/jpeg"},
+	    {".svg", "image/svg+xml"}, {".pdf", "application/pdf"},
+	};
+	const char *dot = strrchr(leaf_of(f->path), '.');
+
+	for (size_t i = 0; dot != NULL && i < sizeof known / sizeof known[0]; i++) {
+		if (strcmp(dot, known[i][0]) == 0)
+			return known[i][1];
+	}
+	return f->content.len > 0 && memchr(f->content.base, '\0', f->content.len) != NULL
+	           ? "application/octet-stream"
+	           : "text/plain";
+}
+
+/* Once, though it may belong to a skill within another one. */
+static enum status offer_file(struct skills *s, struct file *f, struct catalog *into, char *why)
+{
+	struct offer_of o = {.kind = OFFER_RESOURCE, .provider = &s->provider, .work = f};
+	json_t *name = json_object_get(f->head, "name");
+	enum status st;
+
+	if (f->offered)
+		return ST_OK;
+	f->offered = true;
+	o.text = json_pack("{s:O, s:o, s:O*, s:s, s:O}", "uri", json_object_get(f->entry, "uri"),
+	                   "name", name == NULL ? json_string(leaf_of(f->path)) : json_incref(name),
+	                   "description", json_object_get(f->head, "description"), "mimeType",
+	                   type_of(f), "size", json_object_get(f->entry, "size"));
+	st = o.text == NULL ? ST_NOMEM : catalog_add(into, &o, why);
+	json_decref(o.text);
+	return st;
+}
+
+static enum status wrong(char *why, const char *what)
+{
+	(void)snprintf(why, SCHEMA_WHY_MAX, "%s", what);
+	return ST_INVALID;
+}
+
+/* The skill of this SKILL.md, and all files beside and below it. */
+static enum status offer_skill(struct skills *s, struct file *f, struct catalog *into, char *why)
+{
+	struct offer_of o = {.kind = OFFER_SKILL, .provider = &s->provider, .work = f};
+	const size_t dir = strlen(f->path) - strlen(manifest); /* with its slash */
+	const char *name = json_string_value(json_object_get(f->head, "name"));
+	const size_t len = strlen(name);
+	json_t *files = json_array();
+	enum status st = ST_OK;
+	size_t bytes = 0;
+
+	if (dir < len + 1 || strncmp(f->path + dir - 1 - len, name, len) != 0 ||
+	    (dir > len + 1 && f->path[dir - 2 - len] != '/'))
+		st = wrong(why, "its folder must have the name that it says");
+	for (size_t i = 0; st == ST_OK && i < s->n; i++) {
+		if (strncmp(s->files[i].path, f->path, dir) != 0)
+			continue;
+		bytes += s->files[i].content.len;
+		st = offer_file(s, &s->files[i], into, why);
+		if (st == ST_OK && json_array_append(files, s->files[i].entry) != 0)
+			st = ST_NOMEM;
+	}
+	if (st == ST_OK && (json_array_size(files) > SKILL_FILES_MAX || bytes > SKILL_BYTES_MAX))
+		st = wrong(why, "a skill may have 512 files and 16 MiB");
+	o.text = json_pack("{s:O, s:O, s:O}", "uri", json_object_get(f->entry, "uri"),
+	                   "frontmatter", f->head, "resources", files);
+	if (st == ST_OK)
+		st = o.text == NULL ? ST_NOMEM : catalog_add(into, &o, why);
+	json_decref(o.text);
+	json_decref(files);
+	return st;
+}
+
+/* --- The folder ------------------------------------------------------------------------------ */
+
+static enum status read_content(const char *path, struct buf *ret, char *why)
+{
+	FILE *file = fopen(path, "re");
+	uint8_t part[4096];
+	size_t n;
+
+	if (file == NULL) {
+		(void)snprintf(why, SCHEMA_WHY_MAX, "%s", strerror(errno));
+		return ST_IO;
+	}
+	buf_init(ret, SKILLS_FILE_MAX);
+	while ((n = fread(part, 1, sizeof part, file)) > 0 && buf_status(ret) == ST_OK)
+		buf_bytes(ret, part, n);
+	if (ferror(file) != 0)
+		ret->st = ST_IO;
+	(void)fclose(file);
+	return buf_status(ret) == ST_LIMIT ? wrong(why, "a file may have 8 MiB") : buf_status(ret);
+}
+
+static enum status describe(struct file *f, char *why)
+{
+	char reason[SKILL_WHY_MAX];
+	json_t *text = NULL;
+	struct buf uri;
+
+	if (strcmp(leaf_of(f->path), manifest) == 0) {
+		f->head = skill_head(buf_view(&f->content), reason);
+		if (f->head == NULL)
+			return wrong(why, reason);
+	}
+	buf_init(&uri, OFFER_NAME_MAX);
+	put_uri(&uri, f->path);
+	if (buf_status(&uri) == ST_OK)
+		text = json_stringn((const char *)uri.base, uri.len);
+	buf_close(&uri);
+	f->entry = json_pack("{s:o, s:o, s:I}", "uri", text, "digest",
+	                     digest_of(buf_view(&f->content)), "size", (json_int_t)f->content.len);
+	return f->entry == NULL ? ST_NOMEM : ST_OK;
+}
+
+static enum status add_file(struct skills *s, const char *path, const char *below, char *why)
+{
+	struct file *files = realloc(s->files, (s->n + 1) * sizeof *files);
+	struct file *f;
+	enum status st;
+
+	if (files == NULL)
+		return ST_NOMEM;
+	s->files = files;
+	f = &files[s->n++];
+	*f = (struct file){.path = strdup(below)};
+	if (f->path == NULL)
+		return ST_NOMEM;
+	st = read_content(path, &f->content, why);
+	s->bytes += f->content.len;
+	if (st == ST_OK && s->bytes > SKILLS_BYTES_MAX)
+		st = wrong(why, "all files together may have 64 MiB");
+	return st == ST_OK ? describe(f, why) : st;
+}
+
+/* Skills come from others: a link in one must not tell clients what else is on this host. */
+static bool is_inside(const char *path, const char *root)
+{
+	char *file = realpath(path, NULL);
+	char *folder = realpath(root, NULL);
+	const size_t len = folder == NULL ? 0 : strlen(folder);
+	const bool inside = file != NULL && len > 0 && strncmp(file, folder, len) == 0 &&
+	                    (file[len] == '/' || len == 1);
+
+	free(file);
+	free(folder);
+	return inside;
+}
+
+/* One thing on the way through the folder. */
+static enum status visit(struct skills *s, FTS *tree, FTSENT *at, const char *root, char *why)
+{
+	if (at->fts_level > 0 && at->fts_name[0] == '.') {
+		(void)fts_set(tree, at, FTS_SKIP); /* of editors and version control */
+		return ST_OK;
+	}
+	switch (at->fts_info) {
+	case FTS_F:
+		if (at->fts_level == 0)
+			return wrong(why, "it must be a folder");
+		if (!is_inside(at->fts_path, root))
+			return wrong(why, "a link that leads out of the folder of skills");
+		return add_file(s, at->fts_path, at->fts_path + strlen(root) + 1, why);
+	case FTS_DNR:
+	case FTS_ERR:
+	case FTS_NS:
+		(void)wrong(why, strerror(at->fts_errno));
+		return at->fts_errno == ENOENT ? ST_NOT_FOUND : ST_INVALID;
+	case FTS_SLNONE:
+		return wrong(why, "a link that leads nowhere");
+	case FTS_DC:
+		return wrong(why, "a link leads back to a folder around it");
+	default:
+		return ST_OK;
+	}
+}
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+static enum status read_folder(struct skills *s, const char *folder, char why[SKILLS_WHY_MAX])
+{
+	char *path = strdup(folder);
+	char *const paths[] = {path, NULL};
+	char reason[SCHEMA_WHY_MAX] = "";
+	enum status st = ST_OK;
+	FTS *tree;
+	FTSENT *at;
+
+	if (path == NULL)
+		return ST_NOMEM;
+	while (strlen(path) > 1 && path[strlen(path) - 1] == '/')
+		path[strlen(path) - 1] = '\0';
+	tree = fts_open(paths, FTS_LOGICAL | FTS_NOCHDIR, by_name);
+	if (tree == NULL)
+		st = ST_NOMEM;
+	while (st == ST_OK && (at = fts_read(tree)) != NULL) {
+		st = visit(s, tree, at, path, reason);
+		if (st != ST_OK)
+			(void)snprintf(why, SKILLS_WHY_MAX, "%s: %s", at->fts_path,
+			               reason[0] == '\0' ? status_text(st) : reason);
+	}
+	if (tree != NULL)
+		(void)fts_close(tree);
+	free(path);
+	return st;
+}
+
+enum status skills_open(const char *folder, struct catalog *into, struct skills **ret,
+                        char why[SKILLS_WHY_MAX])
+{
+	const size_t before = catalog_count(into, OFFER_SKILL);
+	struct skills *s = calloc(1, sizeof *s);
+	char reason[SCHEMA_WHY_MAX] = "";
+	enum status st;
+
+	(void)snprintf(why, SKILLS_WHY_MAX, "%s: %s", folder, status_text(ST_NOMEM));
+	if (s == NULL)
+		return ST_NOMEM;
+	s->provider = (struct provider){.begin = begin, .cancel = cancel};
+	st = read_folder(s, folder, why);
+	for (size_t i = 0; st == ST_OK && i < s->n; i++) {
+		if (s->files[i].head == NULL)
+			continue;
+		st = offer_skill(s, &s->files[i], into, reason);
+		if (st != ST_OK)
+			(void)snprintf(why, SKILLS_WHY_MAX, "%s/%s: %s", folder, s->files[i].path,
+			               reason[0] == '\0' ? status_text(st) : reason);
+	}
+	if (st == ST_OK && catalog_count(into, OFFER_SKILL) == before) {
+		(void)snprintf(why, SKILLS_WHY_MAX, "%s: no folder in it has a %s", folder,
+		               manifest);
+		st = ST_INVALID;
+	}
+	if (st == ST_OK)
+		*ret = s;
+	else
+		skills_free(s);
+	return st;
+}
+
+void skills_free(struct skills *s)
+{
+	if (s == NULL)
+		return;
+	for (size_t i = 0; i < s->n; i++) {
+		json_decref(s->files[i].entry);
+		json_decref(s->files[i].head);
+		buf_close(&s->files[i].content);
+		free(s->files[i].path);
+	}
+	free(s->files);
+	free(s);
+}

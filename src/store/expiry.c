@@ -1,0 +1,100 @@
+#include "store/expiry.h"
+
+#include "store/internal.h"
+
+enum { ALL_SUB_BUCKETS = STORE_BUCKETS * SUB_BUCKETS };
+
+static struct sub_bucket *sub_bucket_at(const struct store *s, unsigned at)
+{
+	return &s->buckets[at / SUB_BUCKETS].sub_buckets[at % SUB_BUCKETS];
+}
+
+/* Look through a sub-bucket from scan->place on. Returns how many were found; when it was looked
+ * through from its start to its end, its time is set anew. */
+static size_t sub_bucket_expired(struct sub_bucket *sub_bucket, struct expiry_scan *scan,
+                                 int64_t now_ms, struct expiry *list, size_t max)
+{
+	const bool whole = scan->place == 0;
+	int64_t due_ms = INT64_MAX;
+	size_t n = 0;
+
+	for (; scan->place < sub_bucket->n; scan->place++) {
+		const struct object *o = sub_bucket->items[scan->place].object;
+		const struct object_ops *ops = object_ops_of(o->kind);
+		int64_t due = ops->due_ms(o);
+
+		due_ms = due < due_ms ? due : due_ms;
+		if (due > now_ms)
+			continue;
+		if (n == max)
+			return n;
+		list[n].id = o->id;
+		list[n].active_ms = ops->seen(o).active_ms;
+		list[n++].revision = ops->seen(o).revision;
+	}
+	if (whole)
+		sub_bucket->due_ms = due_ms;
+	scan->place = 0;
+	scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
+	return n;
+}
+
+size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
+                     struct expiry *list, size_t max)
+{
+	size_t n = 0;
+	unsigned sub_buckets;
+
+	for (sub_buckets = 0; sub_buckets < ALL_SUB_BUCKETS && steps > 0 && n < max;
+	     sub_buckets++) {
+		struct sub_bucket *sub_bucket = sub_bucket_at(s, scan->sub_bucket);
+		size_t cost = 1;
+
+		if (sub_bucket->due_ms <= now_ms) {
+			cost += sub_bucket->n;
+			n += sub_bucket_expired(sub_bucket, scan, now_ms, list + n, max - n);
+		} else {
+			scan->place = 0;
+			scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
+		}
+		steps -= cost < steps ? cost : steps;
+	}
+	return n;
+}
+
+void store_task_scan(const struct store *s, struct expiry_scan *scan, size_t steps,
+                     store_task_cb cb, void *arg)
+{
+	unsigned sub_buckets;
+	uint32_t i;
+
+	for (sub_buckets = 0; s->n[OBJECT_TASK] > 0 && sub_buckets < ALL_SUB_BUCKETS && steps > 0;
+	     sub_buckets++) {
+		const struct sub_bucket *sub_bucket = sub_bucket_at(s, scan->sub_bucket);
+		const size_t cost = 1 + sub_bucket->n;
+
+		for (i = 0; i < sub_bucket->n; i++) {
+			struct object *o = sub_bucket->items[i].object;
+			struct task_view view;
+
+			if (o->kind != OBJECT_TASK)
+				continue;
+			task_view(task_of(o), &view);
+			cb(arg, &view);
+		}
+		scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
+		steps -= cost < steps ? cost : steps;
+	}
+}
+
+int64_t store_next_expiry(const struct store *s)
+{
+	int64_t due_ms = INT64_MAX;
+	unsigned i;
+
+	for (i = 0; i < ALL_SUB_BUCKETS; i++) {
+		if (sub_bucket_at(s, i)->due_ms < due_ms)
+			due_ms = sub_bucket_at(s, i)->due_ms;
+	}
+	return due_ms;
+}

@@ -1,0 +1,249 @@
+#include "store/upload.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include <xxhash.h>
+
+#include "base/queue.h"
+#include "store/blob.h"
+#include "store/lifetime.h"
+
+enum {
+	SEED_UPLOAD = 11,
+	PARTS_MAX = (VALUE_BYTES_MAX + UPLOAD_PART_BYTES - 1) / UPLOAD_PART_BYTES,
+	WORDS = (PARTS_MAX + 63) / 64
+};
+
+struct upload {
+	struct object object;
+	int64_t active_ms;     /* when the last part came, in the log's time */
+	uint64_t revision;     /* log index of the last part */
+	uint8_t *text;         /* held; zero where parts are missing */
+	size_t len;            /* of text */
+	size_t missing;        /* parts */
+	uint64_t there[WORDS]; /* a bit for each part */
+};
+
+struct object *upload_object(struct upload *u)
+{
+	return &u->object;
+}
+
+struct upload *upload_of(struct object *o)
+{
+	assert(o->kind == OBJECT_UPLOAD);
+	return CONTAINER_OF(o, struct upload, object);
+}
+
+static const struct upload *of(const struct object *o)
+{
+	return (const struct upload *)(const void *)o;
+}
+
+static void upload_free(struct object *o)
+{
+	if (o == NULL)
+		return;
+	large_release(upload_of(o)->text);
+	free(upload_of(o));
+}
+
+enum status upload_new(const struct session_id *id, size_t len, struct upload **ret)
+{
+	struct upload *u = calloc(1, sizeof *u);
+
+	assert(len > 0 && len <= VALUE_BYTES_MAX);
+	if (u == NULL)
+		return ST_NOMEM;
+	u->text = large_new(len);
+	if (u->text == NULL) {
+		free(u);
+		return ST_NOMEM;
+	}
+	u->object.id = *id;
+	u->object.kind = OBJECT_UPLOAD;
+	u->len = len;
+	u->missing = large_parts(len);
+	*ret = u;
+	return ST_OK;
+}
+
+void upload_view(const struct upload *u, struct upload_view *ret)
+{
+	ret->id = u->object.id;
+	ret->active_ms = u->active_ms;
+	ret->len = u->len;
+	ret->missing = u->missing;
+}
+
+static bool is_there(const struct upload *u, size_t part)
+{
+	return (u->there[part / 64] >> part % 64 & 1) != 0;
+}
+
+static void take_part(struct upload *u, size_t part, const uint8_t *bytes)
+{
+	if (is_there(u, part))
+		return;
+	large_write(u->text, part, bytes);
+	u->there[part / 64] |= (uint64_t)1 << part % 64;
+	u->missing--;
+}
+
+void upload_write(struct upload *u, size_t part, const uint8_t *bytes, int64_t now_ms,
+                  uint64_t revision)
+{
+	take_part(u, part, bytes);
+	u->revision = revision;
+	if (now_ms > u->active_ms)
+		u->active_ms = now_ms;
+}
+
+struct bytes_view upload_text(const struct upload *u)
+{
+	const struct bytes_view v = {u->text, u->len};
+
+	assert(u->missing == 0);
+	return v;
+}
+
+uint64_t upload_sum(const struct upload *u)
+{
+	return large_hash(u->text);
+}
+
+/* --- As an object ---------------------------------------------------------------------- */
+
+static size_t object_bytes(const struct object *o)
+{
+	return UPLOAD_OVERHEAD + of(o)->len;
+}
+
+static uint64_t upload_hash(const struct upload *u, uint64_t sum)
+{
+	const uint64_t fields[] = {(uint64_t)u->active_ms, u->revision, u->len, sum};
+
+	return XXH64(fields, sizeof fields, XXH64(u->there, sizeof u->there, SEED_UPLOAD));
+}
+
+static uint64_t object_digest(const struct object *o)
+{
+	return upload_hash(of(o), large_hash(of(o)->text));
+}
+
+static uint64_t object_recount(const struct object *o)
+{
+	const struct upload *u = of(o);
+	uint64_t sum = 0;
+
+	for (size_t i = 0; i < large_parts(u->len); i++)
+		sum += is_there(u, i) ? large_part_hash(u->text, i) : 0;
+	return upload_hash(u, sum);
+}
+
+static int64_t object_due_ms(const struct object *o)
+{
+	const struct life life = {.active_ms = of(o)->active_ms, .ttl_ms = UPLOAD_IDLE_MS};
+
+	return life_due_ms(&life);
+}
+
+static struct object_seen object_seen(const struct object *o)
+{
+	const struct object_seen seen = {of(o)->active_ms, of(o)->revision};
+
+	return seen;
+}
+
+/* Its parts know themselves again. */
+static void **object_sequence(struct object *o, bool make)
+{
+	(void)o;
+	(void)make;
+	return NULL;
+}
+
+/* u64 last part's time, revision; u32 length; a bit for each part; u64 sum of those that are there;
+ * they. */
+static void object_encode(const struct object *o, struct draft *d)
+{
+	const struct upload *u = of(o);
+
+	buf_u64(&d->text, (uint64_t)u->active_ms);
+	buf_u64(&d->text, u->revision);
+	buf_u32(&d->text, (uint32_t)u->len);
+	for (size_t i = 0; i < WORDS; i++)
+		buf_u64(&d->text, u->there[i]);
+	buf_u64(&d->text, large_hash(u->text));
+	/* A part that is there does not change any more; the rest of the text may. */
+	for (size_t i = 0; i < large_parts(u->len); i++) {
+		if (is_there(u, i))
+			draft_large(d, u->text, u->text + i * UPLOAD_PART_BYTES,
+			            large_part_len(u->len, i));
+	}
+}
+
+static enum status decode_parts(struct cursor *c, struct reading *r, struct upload *u)
+{
+	const uint8_t *bytes;
+	enum status st = ST_OK;
+	uint64_t sum;
+
+	for (size_t i = 0; i < WORDS; i++) {
+		if (cursor_u64(c, &u->there[i]) != ST_OK)
+			return ST_MALFORMED;
+	}
+	if (cursor_u64(c, &sum) != ST_OK)
+		return ST_MALFORMED;
+	large_claim(u->text, sum);
+	for (size_t i = 0; i < (size_t)WORDS * 64 && st == ST_OK; i++) {
+		if (!is_there(u, i))
+			continue;
+		if (i >= large_parts(u->len) ||
+		    cursor_bytes(c, large_part_len(u->len, i), &bytes) != ST_OK)
+			return ST_MALFORMED;
+		u->missing--;
+		st = reading_add(r, u->text, i, bytes);
+	}
+	return st == ST_OK && c->left != 0 ? ST_MALFORMED : st;
+}
+
+static enum status object_decode(const struct session_id *id, struct cursor *c, struct reading *r,
+                                 struct object **ret)
+{
+	struct upload *u;
+	uint64_t active_ms;
+	uint64_t revision;
+	enum status st;
+	uint32_t len;
+
+	if (cursor_u64(c, &active_ms) != ST_OK || cursor_u64(c, &revision) != ST_OK ||
+	    cursor_u32(c, &len) != ST_OK || active_ms > INT64_MAX || revision > r->index ||
+	    len == 0 || len > VALUE_BYTES_MAX)
+		return ST_MALFORMED;
+	st = upload_new(id, len, &u);
+	if (st != ST_OK)
+		return st;
+	u->active_ms = (int64_t)active_ms;
+	u->revision = revision;
+	st = decode_parts(c, r, u);
+	if (st != ST_OK) {
+		upload_free(&u->object);
+		return st;
+	}
+	*ret = &u->object;
+	return ST_OK;
+}
+
+const struct object_ops upload_ops = {
+    .bytes = object_bytes,
+    .digest = object_digest,
+    .recount = object_recount,
+    .due_ms = object_due_ms,
+    .seen = object_seen,
+    .sequence = object_sequence,
+    .encode = object_encode,
+    .decode = object_decode,
+    .free = upload_free,
+};

@@ -1,0 +1,294 @@
+/* The keys of an upstream's entry in the configuration file, and the tool filters among them.
+ *
+ * The file is often shared with an MCP client, so unknown keys cannot all be errors. But ignoring a
+ * restriction would expose what the operator meant to hide. A key is therefore ignored only if it
+ * resembles neither a known key nor a restriction. */
+#include <fnmatch.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/spelling.h"
+#include "upstream/internal.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+enum key_type {
+	KEY_CUSTOM, /* validated where it is read */
+	KEY_BOOLEAN,
+	KEY_STRING,
+	KEY_PATTERNS,
+	KEY_ALLOW_LIST,
+	KEY_DENY_LIST,
+};
+
+static const struct entry_key {
+	const char *name;
+	enum key_type type;
+} entry_keys[] = {
+    {"command", KEY_STRING},
+    {"args", KEY_CUSTOM},
+    {"env", KEY_CUSTOM},
+    {"cwd", KEY_STRING},
+    {"type", KEY_STRING},
+    {"url", KEY_STRING},
+    {"serverUrl", KEY_STRING},
+    {"httpUrl", KEY_STRING},
+    {"headers", KEY_CUSTOM},
+    {"tokenFile", KEY_STRING},
+    {"oauth", KEY_CUSTOM},
+    {"disabled", KEY_BOOLEAN},
+    {"enabled", KEY_BOOLEAN},
+    {"expand", KEY_BOOLEAN},
+    {"forwardRoots", KEY_BOOLEAN},
+    {"prefix", KEY_CUSTOM},
+    {"timeout", KEY_CUSTOM},
+    {"memory", KEY_CUSTOM},
+    {"state", KEY_CUSTOM},
+    {"readOnly", KEY_PATTERNS},
+    {"tools", KEY_ALLOW_LIST},
+    /* The names that MCP clients use for their tool filters. */
+    {"allowedTools", KEY_ALLOW_LIST},
+    {"enabledTools", KEY_ALLOW_LIST},
+    {"includeTools", KEY_ALLOW_LIST},
+    {"disabledTools", KEY_DENY_LIST},
+    {"excludeTools", KEY_DENY_LIST},
+    {"blockedTools", KEY_DENY_LIST},
+};
+
+/* --- Validation ---------------------------------------------------------------------------- */
+
+static const char *entry_key_name(size_t i)
+{
+	return entry_keys[i].name;
+}
+
+static const struct entry_key *find_entry_key(const char *name)
+{
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		if (strcmp(entry_keys[i].name, name) == 0)
+			return &entry_keys[i];
+	}
+	return NULL;
+}
+
+static bool is_pattern_list(const json_t *list, bool allow_negation)
+{
+	const json_t *pattern;
+	size_t i;
+
+	json_array_foreach (list, i, pattern) {
+		if (!json_is_string(pattern) ||
+		    (!allow_negation && json_string_value(pattern)[0] == '!'))
+			return false;
+	}
+	return json_is_array(list);
+}
+
+static enum status check_value(const struct entry_key *key, const json_t *value, char *why)
+{
+	const char *expected;
+
+	if (key->type == KEY_BOOLEAN && !json_is_boolean(value))
+		expected = "true or false, without quotes";
+	else if (key->type == KEY_STRING && !json_is_string(value))
+		expected = "a string";
+	else if ((key->type == KEY_PATTERNS || key->type == KEY_ALLOW_LIST) &&
+	         !is_pattern_list(value, true))
+		expected = "an array of tool name patterns, such as [\"read_*\"]";
+	else if (key->type == KEY_DENY_LIST && !is_pattern_list(value, false))
+		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
+	else
+		return ST_OK;
+	(void)snprintf(why, SERVERS_WHY_MAX, "\"%s\" must be %s", key->name, expected);
+	return ST_INVALID;
+}
+
+/* Comments, and client settings that only resemble a typo or a restriction. */
+static bool is_harmless_key(const char *name)
+{
+	static const char *const harmless[] = {"alwaysAllow", "auth", "comment"};
+
+	for (size_t i = 0; i < COUNT(harmless); i++) {
+		if (strcmp(harmless[i], name) == 0)
+			return true;
+	}
+	return strspn(name, "_$/#") > 0;
+}
+
+static bool resembles_restriction(const char *name, const json_t *value)
+{
+	static const char *const words[] = {
+	    "tool",    "allow",  "deny",      "denied",    "block",      "include", "exclude",
+	    "disable", "filter", "whitelist", "blacklist", "permission", "sandbox", "roots"};
+
+	/* A number is a timeout or a size, as in "tool_timeout_sec". */
+	for (size_t i = 0; i < COUNT(words) && !json_is_number(value); i++) {
+		if (strcasestr(name, words[i]) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static enum status check_unknown_key(const struct server *s, const char *name, const json_t *value,
+                                     char *why)
+{
+	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
+
+	if (is_harmless_key(name) || (nearest == NULL && !resembles_restriction(name, value))) {
+		server_log(s, SERVERS_NOTICE, "ignoring unknown key \"%.64s\"", name);
+		return ST_OK;
+	}
+	/* "disallowedTools" is closest to "allowedTools", which would invert the list. */
+	if (nearest != NULL && (find_entry_key(nearest)->type != KEY_ALLOW_LIST ||
+	                        spelling_distance(name, nearest) == 1))
+		(void)snprintf(why, SERVERS_WHY_MAX, "unknown key \"%.64s\" (did you mean \"%s\"?)",
+		               name, nearest);
+	else
+		(void)snprintf(
+		    why, SERVERS_WHY_MAX,
+		    "unknown key \"%.64s\" looks like a restriction that would not be enforced; "
+		    "remove it, and use \"tools\" to allow tools or \"disabledTools\" to deny them",
+		    name);
+	return ST_INVALID;
+}
+
+enum status server_check_keys(const struct server *s, char *why)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (s->entry, name, value) {
+		const struct entry_key *key = find_entry_key(name);
+		const enum status st = key != NULL ? check_value(key, value, why)
+		                                   : check_unknown_key(s, name, value, why);
+
+		if (st != ST_OK)
+			return st;
+	}
+	return ST_OK;
+}
+
+const char *servers_find_global_filter(const json_t *file)
+{
+	static const struct {
+		const char *key;
+		const char *member; /* NULL if the key itself holds the list */
+		bool denies;
+	} client_filters[] = {
+	    {"allowMCPServers", NULL, false},   {"excludeMCPServers", NULL, true},
+	    {"disabledMcpServers", NULL, true}, {"mcp", "allowed", false},
+	    {"mcp", "excluded", true},          {"tools", "exclude", true},
+	    {"permissions", "deny", true},
+	};
+
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		const json_t *list = json_object_get(file, entry_keys[i].name);
+
+		if ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(list)) ||
+		    (entry_keys[i].type == KEY_DENY_LIST && json_array_size(list) > 0))
+			return entry_keys[i].name;
+	}
+	for (size_t i = 0; i < COUNT(client_filters); i++) {
+		const json_t *list = json_object_get(file, client_filters[i].key);
+
+		if (client_filters[i].member != NULL)
+			list = json_object_get(list, client_filters[i].member);
+		if (client_filters[i].denies ? json_array_size(list) > 0 : json_is_array(list))
+			return client_filters[i].key;
+	}
+	return NULL;
+}
+
+/* --- Tool filters -------------------------------------------------------------------------- */
+
+bool server_fits(const json_t *patterns, const char *name)
+{
+	bool has_positive = false;
+	bool matched = false;
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (patterns, i, item) {
+		const char *pattern = json_string_value(item);
+
+		if (pattern[0] != '!') {
+			has_positive = true;
+			matched = matched || fnmatch(pattern, name, 0) == 0;
+		} else if (fnmatch(pattern + 1, name, 0) == 0) {
+			return false;
+		}
+	}
+	return has_positive ? matched : json_array_size(patterns) > 0;
+}
+
+/* The pattern that a filter's item denies, or NULL if the item denies nothing. */
+static const char *deny_pattern(const struct entry_key *key, const json_t *item)
+{
+	const char *pattern = json_string_value(item);
+
+	if (key->type == KEY_DENY_LIST)
+		return pattern;
+	return key->type == KEY_ALLOW_LIST && pattern[0] == '!' ? pattern + 1 : NULL;
+}
+
+/* Operators copy names from their client, which shows them with the prefix. */
+static bool pattern_denies(const struct server *s, const char *pattern, const char *name)
+{
+	const size_t prefix_len = strlen(s->prefix);
+
+	return fnmatch(pattern, name, 0) == 0 || (strncmp(pattern, s->prefix, prefix_len) == 0 &&
+	                                          fnmatch(pattern + prefix_len, name, 0) == 0);
+}
+
+bool server_allows_tool(const struct server *s, const char *name)
+{
+	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+		const json_t *list = json_object_get(s->entry, entry_keys[k].name);
+		const json_t *item;
+		size_t i;
+
+		if (entry_keys[k].type == KEY_ALLOW_LIST && list != NULL &&
+		    !server_fits(list, name))
+			return false;
+		json_array_foreach (list, i, item) {
+			const char *pattern = deny_pattern(&entry_keys[k], item);
+
+			if (pattern != NULL && pattern_denies(s, pattern, name))
+				return false;
+		}
+	}
+	return true;
+}
+
+static bool pattern_denies_any(const struct server *s, const char *pattern, const json_t *tools)
+{
+	const json_t *tool;
+	size_t i;
+
+	json_array_foreach (tools, i, tool) {
+		const char *name = json_string_value(json_object_get(tool, "name"));
+
+		if (name != NULL && pattern_denies(s, pattern, name))
+			return true;
+	}
+	return false;
+}
+
+void server_warn_unmatched_filters(const struct server *s, const json_t *tools)
+{
+	for (size_t k = 0; k < COUNT(entry_keys) && json_array_size(tools) > 0; k++) {
+		const json_t *list = json_object_get(s->entry, entry_keys[k].name);
+		const json_t *item;
+		size_t i;
+
+		json_array_foreach (list, i, item) {
+			const char *pattern = deny_pattern(&entry_keys[k], item);
+
+			if (pattern != NULL && !pattern_denies_any(s, pattern, tools))
+				server_log(
+				    s, SERVERS_WARNING,
+				    "\"%.128s\" in \"%s\" matches no tool; check its spelling",
+				    json_string_value(item), entry_keys[k].name);
+		}
+	}
+}

@@ -1,0 +1,265 @@
+#include <string.h>
+
+#include "cli/status.h"
+#include "testing.h"
+
+#define ALARM "{\"text\":\"disk full: free some space\",\"since_ms\":88000}"
+
+/* The third is lost; the first two say the same about a disk. */
+static const char degraded[] =
+    "{\"version\":1,\"node\":\"erlmcp@n1\",\"state\":\"degraded\",\"side\":\"majority\","
+    "\"serving\":true,\"reachable\":2,\"needed\":2,\"leader\":\"erlmcp@n2\","
+    "\"why\":\"erlmcp@n3 is lost\",\"state_age_ms\":4200.1,\"countdown_left_ms\":null,"
+    "\"quorum\":{\"configured\":3,\"size\":3,\"mismatch\":false,\"warning\":null},"
+    "\"raft\":{\"term\":5,\"commit\":120,\"stored\":121,\"applied\":120,\"lease_left_ms\":180.3},"
+    "\"store\":{\"sessions\":42,\"index\":120,\"digest\":\"00ff00ff00ff00ff\"},"
+    "\"software\":\"1.0.0\",\"wall_ms\":100000,\"members\":["
+    "{\"name\":\"erlmcp@n1\",\"role\":\"follower\",\"self\":true,\"heard\":true,"
+    "\"state\":\"degraded\",\"last_contact_ms\":null,\"lag\":0,\"stored\":121,"
+    "\"wall_offset_ms\":0.0,\"said\":{\"software\":\"1.0.0\",\"sessions\":42,"
+    "\"disk_free_bytes\":75000000000,\"n_alarms\":0,\"alarms\":[]}},"
+    "{\"name\":\"erlmcp@n2\",\"role\":\"leader\",\"self\":false,\"heard\":true,"
+    "\"state\":\"degraded\",\"last_contact_ms\":12.5,\"lag\":2,\"stored\":119,"
+    "\"wall_offset_ms\":-1499.7,\"said\":{\"software\":\"1.0.1\",\"sessions\":41,"
+    "\"disk_free_bytes\":1200000,\"n_alarms\":2,\"alarms\":[" ALARM
+    ",{\"text\":\"wall clock: set it\",\"since_ms\":99000}]}},"
+    "{\"name\":\"erlmcp@n3\",\"role\":\"follower\",\"self\":false,\"heard\":false,"
+    "\"state\":\"serving\",\"last_contact_ms\":4210,\"lag\":17,\"stored\":3,"
+    "\"said\":{\"software\":\"1.0.0\",\"sessions\":40,\"n_alarms\":1,\"alarms\":["
+    "{\"text\":\"of old\",\"since_ms\":1}]}}],"
+    "\"edges\":["
+    "{\"from\":\"erlmcp@n1\",\"to\":\"erlmcp@n2\",\"up\":true,\"age_ms\":5000},"
+    "{\"from\":\"erlmcp@n2\",\"to\":\"erlmcp@n1\",\"up\":true,\"age_ms\":5000},"
+    "{\"from\":\"erlmcp@n3\",\"to\":\"erlmcp@n1\",\"up\":false,\"age_ms\":4200},"
+    "{\"from\":\"erlmcp@n1\",\"to\":\"erlmcp@n3\",\"up\":null,\"age_ms\":null}],"
+    "\"disagreements\":[],\"alarms\":[" ALARM "]}\n";
+
+static enum status render(const char *json, bool colour, bool everything, struct buf *b)
+{
+	struct buf in;
+	enum status st;
+
+	buf_init(&in, 65536);
+	buf_init(b, 65536);
+	buf_bytes(&in, json, strlen(json));
+	st = show_text(&in, colour, everything, b);
+	buf_close(&in);
+	return st;
+}
+
+TEST(a_degraded_cluster_reads_like_this)
+{
+	struct buf b;
+
+	assert_int_equal(render(degraded, false, true, &b), ST_OK);
+	assert_string_equal(
+	    buf_text(&b),
+	    "erlmcp@n1: degraded for 4.2 s\n"
+	    "  erlmcp@n3 is lost\n"
+	    "ALARM disk full: free some space\n"
+	    "      for 12.0 s, at erlmcp@n1 and 1 more\n"
+	    "ALARM wall clock: set it\n"
+	    "      for 1.0 s, at erlmcp@n2\n"
+	    "\n"
+	    "Quorum   2 in sight, 2 needed; 3 voters, quorum size 3; majority\n"
+	    "Leader   erlmcp@n2, term 5; lease left: 180 ms\n"
+	    "Log      stored 121, committed 120, applied 120\n"
+	    "State    42 sessions, index 120, digest 00ff00ff00ff00ff\n"
+	    "Version  1.0.0, but 1.0.1 on erlmcp@n2\n"
+	    "\n"
+	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
+	    " 1*erlmcp@n1 follower  serving         121    0   75 GB       -       42\n"
+	    " 2!erlmcp@n2 leader    serving         119    2  1.2 MB    -1 s       41\n"
+	    " 3 erlmcp@n3 voter     lost 4.2 s        -    -       -       -        -\n"
+	    "\n"
+	    "Who hears whom: in line 1 stands whom member 1 hears\n"
+	    "     1   2   3\n"
+	    " 1   .  ok CUT\n"
+	    " 2  ok   .   ?\n"
+	    " 3   ?   ?   .\n"
+	    "   seen from erlmcp@n1: erlmcp@n3 has been silent for 4.2 s\n");
+	buf_close(&b);
+}
+
+static const char cut_off[] =
+    "{\"node\":\"erlmcp@n1\",\"state\":\"fenced\",\"why\":\"1 in sight\",\"state_age_ms\":4200.1,"
+    "\"countdown_left_ms\":0,\"raft\":{\"term\":5,\"lease_left_ms\":0.0},\"members\":["
+    "{\"name\":\"erlmcp@n1\",\"role\":\"candidate\",\"self\":true,\"heard\":true,"
+    "\"state\":\"fenced\",\"last_contact_ms\":null,\"rtt_us\":null,\"lag\":0},"
+    "{\"name\":\"erlmcp@n2\",\"role\":\"follower\",\"self\":false,\"heard\":false,"
+    "\"state\":\"serving\",\"last_contact_ms\":4210,\"rtt_us\":400,\"lag\":0},"
+    "{\"name\":\"erlmcp@n3\",\"role\":\"follower\",\"self\":false,\"heard\":false,"
+    "\"state\":null,\"last_contact_ms\":null,\"rtt_us\":null,\"lag\":null}]}";
+
+/* Whether n2 leads by now, and what was committed without it, it does not know. */
+TEST(a_node_that_is_cut_off_says_nothing_that_it_cannot_know)
+{
+	struct buf b;
+
+	assert_int_equal(render(cut_off, false, false, &b), ST_OK);
+	assert_string_equal(
+	    buf_text(&b),
+	    "erlmcp@n1: fenced for 4.2 s\n"
+	    "  1 in sight\n"
+	    "  it stays up, and fenced (FORCE_SHUTDOWN=false)\n"
+	    "\n"
+	    "   Member    Role      State        Stored  Lag    Disk   Clock Sessions\n"
+	    " 1*erlmcp@n1 candidate fenced            -    -       -       -        -\n"
+	    " 2 erlmcp@n2 voter     lost 4.2 s        -    -       -       -        -\n"
+	    " 3 erlmcp@n3 voter     never heard       -    -       -       -        -\n");
+	buf_close(&b);
+}
+
+/* In a cluster of Kubernetes they are: nothing is cut off, and no line is too long. */
+TEST(long_names_stand_on_lines_of_their_own)
+{
+	static const char status[] =
+	    "{\"state\":\"serving\",\"members\":["
+	    "{\"name\":\"erlmcp@erlmcp-0.erlmcp.prod.svc.cluster.local\",\"self\":true,"
+	    "\"role\":\"leader\",\"state\":\"serving\",\"stored\":7}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, false, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b),
+	                       "\n   Member\n"
+	                       "   Role      State        Stored  Lag    Disk   Clock Sessions\n"
+	                       " 1*erlmcp@erlmcp-0.erlmcp.prod.svc.cluster.local\n"
+	                       "   leader    serving           7    -       -       -        -\n"));
+	buf_close(&b);
+}
+
+/* It runs: neither is it lost, nor is anything cut. */
+TEST(a_member_that_is_refused_is_told_as_that)
+{
+	static const char status[] =
+	    "{\"state\":\"degraded\",\"members\":["
+	    "{\"name\":\"erlmcp@n1\",\"role\":\"leader\",\"self\":true,\"state\":\"degraded\"},"
+	    "{\"name\":\"erlmcp@n2\",\"role\":\"follower\",\"refused\":\"wrong_cookie\","
+	    "\"last_contact_ms\":4210}],\"edges\":["
+	    "{\"from\":\"erlmcp@n2\",\"to\":\"erlmcp@n1\",\"up\":false,\"age_ms\":4200}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, true, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), " 2 erlmcp@n2 voter     refused "));
+	assert_non_null(strstr(buf_text(&b), " 1   . REF\n"));
+	assert_non_null(
+	    strstr(buf_text(&b), "erlmcp@n2 runs, but refuses, or is refused: wrong cookie"));
+	assert_null(strstr(buf_text(&b), "silent"));
+	buf_close(&b);
+}
+
+TEST(the_summary_is_the_verdict_and_the_members)
+{
+	struct buf b;
+
+	assert_int_equal(render(degraded, false, false, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), "erlmcp@n1: degraded for 4.2 s\n"));
+	assert_null(strstr(buf_text(&b), "Who hears whom"));
+	assert_null(strstr(buf_text(&b), "\x1b"));
+	buf_close(&b);
+}
+
+TEST(colour_only_where_it_is_asked_for)
+{
+	struct buf b;
+
+	assert_int_equal(render(degraded, true, false, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), "\x1b[33;1mdegraded\x1b[0m"));
+	buf_close(&b);
+}
+
+TEST(what_is_no_status_is_told)
+{
+	static const char *const bad[] = {
+	    "", "[]", "{}", "{\"state\":3}", "{\"state\":\"serving\"", "null"};
+	struct buf b;
+
+	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+		assert_int_equal(render(bad[i], false, true, &b), ST_MALFORMED);
+		buf_close(&b);
+	}
+}
+
+TEST(long_sentences_are_broken_at_80_columns)
+{
+	char text[600] = "{\"node\":\"a@b\",\"state\":\"fenced\",\"why\":\"";
+	const char *line;
+	struct buf b;
+
+	for (int i = 0; i < 30; i++)
+		strcat(text, "fourteen bytes ");
+	strcat(text, "\"}");
+	assert_int_equal(render(text, false, false, &b), ST_OK);
+	line = buf_text(&b);
+	for (const char *end; (end = strchr(line, '\n')) != NULL; line = end + 1)
+		assert_true(end - line <= 80);
+	buf_close(&b);
+}
+
+/* A node of another version may leave out what this program knows. */
+TEST(missing_fields_are_shown_as_unknown)
+{
+	struct buf b;
+
+	assert_int_equal(render("{\"state\":\"fenced\",\"members\":[{},{}]}", false, true, &b),
+	                 ST_OK);
+	assert_non_null(strstr(buf_text(&b), "fenced"));
+	buf_close(&b);
+}
+
+TEST(limits_are_shown_when_they_are_nearly_used_up_or_were_hit)
+{
+	static const char status[] =
+	    "{\"state\":\"serving\",\"limits\":["
+	    "{\"name\":\"sessions\",\"in_use\":80,\"limit\":100,\"refused\":0},"
+	    "{\"name\":\"tasks\",\"in_use\":81,\"limit\":100,\"refused\":0},"
+	    "{\"name\":\"key_bytes\",\"in_use\":null,\"limit\":256,\"refused\":0},"
+	    "{\"name\":\"value_bytes\",\"in_use\":null,\"limit\":65536,\"refused\":2}]}";
+	static const char shown[] =
+	    "\nLimits\n"
+	    "   tasks               81 of 100 in use\n"
+	    "   value_bytes         at most 65536; refused or closed since the start: 2\n";
+	struct buf b;
+
+	assert_int_equal(render(status, false, true, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), shown));
+	assert_null(strstr(buf_text(&b), "key_bytes"));
+	buf_close(&b);
+	assert_int_equal(render("{\"state\":\"serving\",\"limits\":[]}", false, true, &b), ST_OK);
+	assert_null(strstr(buf_text(&b), "Limits"));
+	buf_close(&b);
+}
+
+TEST(a_member_that_is_known_to_be_dead_is_not_cut_off)
+{
+	static const char status[] =
+	    "{\"state\":\"degraded\",\"members\":[{\"name\":\"a\",\"self\":true},"
+	    "{\"name\":\"b\",\"dead\":true,\"last_contact_ms\":4210}],\"edges\":["
+	    "{\"from\":\"b\",\"to\":\"a\",\"up\":false,\"age_ms\":4200}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, true, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), " 1   . OFF\n"));
+	assert_non_null(strstr(buf_text(&b), "OFF: b is dead"));
+	assert_null(strstr(buf_text(&b), "silent"));
+	buf_close(&b);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(a_degraded_cluster_reads_like_this),
+	    cmocka_unit_test(a_node_that_is_cut_off_says_nothing_that_it_cannot_know),
+	    cmocka_unit_test(long_names_stand_on_lines_of_their_own),
+	    cmocka_unit_test(a_member_that_is_refused_is_told_as_that),
+	    cmocka_unit_test(the_summary_is_the_verdict_and_the_members),
+	    cmocka_unit_test(colour_only_where_it_is_asked_for),
+	    cmocka_unit_test(what_is_no_status_is_told),
+	    cmocka_unit_test(long_sentences_are_broken_at_80_columns),
+	    cmocka_unit_test(missing_fields_are_shown_as_unknown),
+	    cmocka_unit_test(limits_are_shown_when_they_are_nearly_used_up_or_were_hit),
+	    cmocka_unit_test(a_member_that_is_known_to_be_dead_is_not_cut_off),
+	};
+
+	return RUN_TESTS(tests);
+}

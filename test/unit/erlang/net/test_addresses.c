@@ -1,0 +1,147 @@
+/* Hosts of IPv6, and hosts with several addresses, of which some are dead.
+ *
+ * The resolver is this file's: getaddrinfo() below stands in for libc's. */
+#include <netdb.h>
+#include <sys/socket.h>
+
+#include "base/address.h"
+#include "net/socket.h"
+#include "net_fixture.h"
+
+/* An address for documentation, where nobody is (RFC 5737). */
+static const char *const both[] = {"::1", "192.0.2.1", "127.0.0.1"};
+
+enum { N = sizeof both / sizeof both[0] };
+
+struct found {
+	struct addrinfo info[N];
+	union address address[N];
+};
+
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                struct addrinfo **ret)
+{
+	struct found *f = calloc(1, sizeof *f);
+
+	(void)service;
+	(void)hints;
+	if (f == NULL || strcmp(name, "both") != 0)
+		abort();
+	for (size_t i = 0; i < N; i++) {
+		if (!address_parse(both[i], 0, &f->address[i]))
+			abort();
+		f->info[i].ai_family = f->address[i].any.sa_family;
+		f->info[i].ai_addr = &f->address[i].any;
+		f->info[i].ai_next = i + 1 < N ? &f->info[i + 1] : NULL;
+	}
+	*ret = f->info;
+	return 0;
+}
+
+void freeaddrinfo(struct addrinfo *found)
+{
+	free(found);
+}
+
+static void two_members_have_a_link_over_ipv6(void **state)
+{
+	struct world *w = *state;
+	struct net_link_status link;
+
+	w->host = "::1";
+	w->interface = "::1";
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
+	assert_int_equal(net_links(w->nodes[0].net, &link, 1), 1);
+	assert_string_equal(link.node, "b@::1");
+	assert_string_equal(link.address, "::1");
+	/* So both know that nobody stands between them. */
+	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1] && w->nodes[0].own[0] != 0);
+	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0] && w->nodes[0].own[1] != 0);
+}
+
+static void a_socket_for_both_kinds_knows_who_is_direct(void **state)
+{
+	struct world *w = *state;
+
+	w->interface = "";
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
+	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1]);
+	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0]);
+}
+
+static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
+{
+	int *told = arg;
+
+	(void)why;
+	*told = names == NULL ? 0 : (int)n;
+}
+
+/* EPMD answers at both kinds, the nodes at 127.0.0.1 only. */
+static void a_member_is_found_at_the_last_of_its_addresses(void **state)
+{
+	struct world *w = *state;
+	struct net_link_status link;
+	int told = -1;
+
+	w->host = "both";
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	assert_int_equal(net_links(w->nodes[0].net, &link, 1), 1);
+	assert_string_equal(link.address, "127.0.0.1");
+	net_names(w->nodes[0].net, "both", on_names, &told);
+	AWAIT(w, told > 0);
+}
+
+static void on_pong(void *arg, bool pong)
+{
+	int *told = arg;
+
+	*told = pong;
+}
+
+static void a_ping_waits_for_all_addresses(void **state)
+{
+	struct world *w = *state;
+	int told = -1;
+
+	w->host = "both";
+	node_start(w, 0, 'a', "", "cookie");
+	node_start(w, 1, 'b', "", "cookie");
+	while (told != 1) { /* registration takes its time */
+		told = -1;
+		net_ping(w->nodes[0].net, "b@both", on_pong, &told);
+		AWAIT(w, told >= 0);
+	}
+}
+
+static void an_epmd_with_ipv6_only_is_asked(void **state)
+{
+	struct world *w = *state;
+	int asked = -1;
+	int epmd;
+
+	assert_int_equal(net_socket_listen("::1", w->base, &epmd), ST_OK);
+	node_start(w, 0, 'a', "", "cookie");
+	AWAIT(w, asked >= 0 || (asked = accept(epmd, NULL, NULL)) >= 0);
+	close(asked);
+	close(epmd);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    WORLD_TEST(two_members_have_a_link_over_ipv6),
+	    WORLD_TEST(a_socket_for_both_kinds_knows_who_is_direct),
+	    WORLD_TEST(a_member_is_found_at_the_last_of_its_addresses),
+	    WORLD_TEST(a_ping_waits_for_all_addresses),
+	    WORLD_TEST(an_epmd_with_ipv6_only_is_asked),
+	};
+
+	return RUN_TESTS(tests);
+}

@@ -1,0 +1,390 @@
+/* Links between nodes, and what becomes of strangers. */
+#include <signal.h>
+#include <sys/wait.h>
+
+#include "net_fixture.h"
+
+static void two_members_have_exactly_one_link(void **state)
+{
+	struct world *w = *state;
+	struct net_link_status links[4];
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	assert_int_equal(w->nodes[0].down + w->nodes[1].down, 0);
+	assert_int_equal(net_links(w->nodes[0].net, links, 4), 1);
+	assert_true(links[0].up);
+	assert_string_equal(links[0].node, "b@127.0.0.1");
+}
+
+static void who_waits_for_a_member_says_why_now_and_then(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	AWAIT(w, w->nodes[0].waiting[0] != '\0');
+	assert_string_equal(w->nodes[0].waiting, "b@127.0.0.1 EPMD of its host does not know it");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	assert_string_equal(w->nodes[1].waiting, "");
+}
+
+static void messages_arrive_in_order_and_urgent_ones_first(void **state)
+{
+	static uint8_t big[3 * 1024 * 1024] = "B";
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	assert_int_equal(net_send(w->nodes[0].net, "b@127.0.0.1", NET_BULK, big, sizeof big),
+	                 ST_OK);
+	for (char c = '0'; c <= '9'; c++)
+		assert_int_equal(
+		    net_send(w->nodes[0].net, "b@127.0.0.1", NET_NORMAL, (const uint8_t *)&c, 1),
+		    ST_OK);
+	assert_int_equal(
+	    net_send(w->nodes[0].net, "b@127.0.0.1", NET_URGENT, (const uint8_t *)"!", 1), ST_OK);
+	AWAIT(w, w->nodes[1].n_heard == 12);
+	assert_memory_equal(w->nodes[1].heard, "!0123456789B", 12);
+	assert_int_equal(w->nodes[1].bytes, sizeof big + 11);
+	assert_int_equal(net_send(w->nodes[0].net, "c@127.0.0.1", NET_BULK, big, 1), ST_CLOSED);
+}
+
+static void three_members_survive_the_death_of_the_one_that_serves_epmd(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "bc", "cookie");
+	node_start(w, 1, 'b', "ac", "cookie");
+	node_start(w, 2, 'c', "ab", "cookie");
+	AWAIT(w, w->nodes[0].up == 2 && w->nodes[1].up == 2 && w->nodes[2].up == 2);
+	AWAIT(w, w->nodes[0].lives == 2 && w->nodes[1].lives == 2 && w->nodes[2].lives == 2);
+	node_stop(w, 0);
+	AWAIT(w, w->nodes[1].down == 1 && w->nodes[2].down == 1);
+	AWAIT(w, w->nodes[1].dead == 1 && w->nodes[2].dead == 1);
+	node_start(w, 0, 'a', "bc", "cookie");
+	AWAIT(w, w->nodes[0].up == 4 && w->nodes[1].up == 3 && w->nodes[2].up == 3);
+}
+
+static void a_wrong_cookie_is_refused_by_name(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "", "cookie");
+	node_start(w, 1, 'b', "a", "other");
+	AWAIT(w, w->nodes[0].refused[0] != '\0');
+	assert_string_equal(w->nodes[0].refused, "b@127.0.0.1 wrong cookie");
+	AWAIT(w, w->nodes[1].refusal == REFUSAL_COOKIE);
+	/* Anybody may use a member's name: only who is called at its address tells of it. */
+	assert_int_equal(w->nodes[0].refusal, REFUSAL_NONE);
+	assert_int_equal(w->nodes[0].up + w->nodes[1].up, 0);
+}
+
+/* Not registered, because EPMD does not give the name twice; but it connects. */
+static void a_second_node_of_a_members_name_is_refused(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	node_start(w, 2, 'b', "a", "cookie");
+	AWAIT(w, strstr(w->nodes[0].refused, "b@127.0.0.1 duplicate node name") != NULL);
+	assert_int_equal(w->nodes[0].down, 0);
+	assert_int_equal(w->nodes[2].up, 0);
+	AWAIT(w, w->nodes[2].refusal == REFUSAL_NAME);
+}
+
+struct stranger {
+	uv_tcp_t tcp;
+	uv_connect_t connect;
+	const char *say;
+	bool hung_up;
+	char chunk[256];
+};
+
+static void stranger_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
+{
+	struct stranger *s = handle->data;
+
+	(void)suggested;
+	*ret = uv_buf_init(s->chunk, sizeof s->chunk);
+}
+
+static void stranger_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
+{
+	struct stranger *s = stream->data;
+
+	(void)chunk;
+	if (n >= 0)
+		return;
+	s->hung_up = true;
+	uv_close((uv_handle_t *)stream, NULL);
+}
+
+static void stranger_connected(uv_connect_t *req, int status)
+{
+	struct stranger *s = req->data;
+	char text[64];
+	uv_buf_t bytes;
+
+	assert_int_equal(status, 0);
+	snprintf(text, sizeof text, "%s", s->say);
+	bytes = uv_buf_init(text, (unsigned)strlen(text));
+	if (bytes.len > 0)
+		assert_int_equal(uv_try_write((uv_stream_t *)&s->tcp, &bytes, 1), bytes.len);
+	assert_int_equal(uv_read_start((uv_stream_t *)&s->tcp, stranger_alloc, stranger_read), 0);
+}
+
+static void stranger_come(struct world *w, struct stranger *s, uint16_t port, const char *say)
+{
+	struct sockaddr_in address;
+
+	memset(s, 0, sizeof *s);
+	s->say = say;
+	s->tcp.data = s;
+	s->connect.data = s;
+	assert_int_equal(uv_ip4_addr("127.0.0.1", port, &address), 0);
+	assert_int_equal(uv_tcp_init(&w->loop, &s->tcp), 0);
+	assert_int_equal(
+	    uv_tcp_connect(&s->connect, &s->tcp, (struct sockaddr *)&address, stranger_connected),
+	    0);
+}
+
+static void garbage_is_refused_and_silence_is_cut_off(void **state)
+{
+	struct world *w = *state;
+	static struct stranger http;
+	static struct stranger silent;
+	static struct stranger epmd;
+
+	node_start(w, 0, 'a', "", "cookie");
+	stranger_come(w, &silent, net_port(w->nodes[0].net), "");
+	stranger_come(w, &http, net_port(w->nodes[0].net), "GET / HTTP/1.1\r\n\r\n");
+	AWAIT(w, http.hung_up);
+	assert_non_null(strstr(w->nodes[0].refused, "malformed handshake"));
+	AWAIT(w, silent.hung_up);
+	assert_non_null(strstr(w->nodes[0].refused, "did not finish its handshake in time"));
+	node_start(w, 1, 'b', "a", "cookie");
+	stranger_come(w, &epmd, w->base, "GET / HTTP/1.1\r\n\r\n");
+	AWAIT(w, epmd.hung_up);
+}
+
+static void strangers_are_limited(void **state)
+{
+	static struct stranger strangers[90];
+	struct world *w = *state;
+	unsigned n = 0;
+
+	node_start(w, 0, 'a', "", "cookie");
+	for (size_t i = 0; i < 90; i++)
+		stranger_come(w, &strangers[i], net_port(w->nodes[0].net), "");
+	AWAIT(w, strstr(w->nodes[0].refused, "too many connections") != NULL);
+	AWAIT(w, net_refusals(w->nodes[0].net) == 90 - 80);
+	node_stop(w, 0);
+	for (size_t i = 0; i < 90; i++) {
+		AWAIT(w, strangers[i].hung_up);
+		n++;
+	}
+	assert_int_equal(n, 90);
+}
+
+static void a_busy_port_is_passed_over_and_a_busy_range_explained(void **state)
+{
+	struct world *w = *state;
+	struct net_ops ops = ops_for(&w->nodes[2]);
+	struct net_config config;
+	struct net *net = NULL;
+	const char *why = "";
+
+	node_start(w, 0, 'a', "", "cookie");
+	node_start(w, 1, 'b', "", "cookie");
+	assert_int_equal(net_port(w->nodes[0].net), w->base + 1);
+	assert_int_equal(net_port(w->nodes[1].net), w->base + 2);
+	config_for(w, 'c', &config);
+	config.listen_max = (uint16_t)(w->base + 2);
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_EXISTS);
+	assert_non_null(strstr(why, "inet_dist_listen_min"));
+	assert_null(net);
+}
+
+static void wrong_settings_are_explained(void **state)
+{
+	struct world *w = *state;
+	struct net_ops ops = ops_for(&w->nodes[0]);
+	struct net_config config;
+	struct net *net = NULL;
+	const char *why = "";
+
+	config_for(w, 'a', &config);
+	snprintf(config.interface, sizeof config.interface, "192.0.2.1");
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
+	assert_non_null(strstr(why, "not an address of this host"));
+	config_for(w, 'a', &config);
+	config.listen_min = (uint16_t)(config.listen_max + 1);
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
+	assert_non_null(strstr(why, "exchange them"));
+	config_for(w, 'a', &config);
+	snprintf(config.name, sizeof config.name, "nohost");
+	assert_int_equal(net_open(&w->loop, &config, &ops, &net, &why), ST_INVALID);
+	assert_non_null(strstr(why, "name@host"));
+}
+
+struct answers {
+	int pong; /* -1: not yet */
+	bool named;
+	size_t names;
+};
+
+static void on_pong(void *arg, bool pong)
+{
+	struct answers *a = arg;
+
+	a->pong = pong;
+}
+
+static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
+{
+	struct answers *a = arg;
+
+	assert_non_null(names);
+	assert_null(why);
+	a->named = true;
+	a->names = n;
+}
+
+static void pings_and_names_are_answered(void **state)
+{
+	struct world *w = *state;
+	struct answers a = {-1, false, 0};
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	node_start(w, 2, 'c', "", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	net_ping(w->nodes[0].net, "b@127.0.0.1", on_pong, &a);
+	AWAIT(w, a.pong == 1);
+	a.pong = -1;
+	net_ping(w->nodes[0].net, "z@127.0.0.1", on_pong, &a);
+	AWAIT(w, a.pong == 0);
+	/* Registration takes its time. */
+	while (a.names < 3) {
+		a.named = false;
+		net_names(w->nodes[0].net, "127.0.0.1", on_names, &a);
+		AWAIT(w, a.named);
+	}
+	a.pong = -1;
+	net_ping(w->nodes[2].net, "a@127.0.0.1", on_pong, &a);
+	AWAIT(w, a.pong == 1);
+}
+
+static void a_removed_member_is_disconnected_and_a_new_one_connected(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
+	net_member_remove(w->nodes[1].net, "a@127.0.0.1");
+	net_member_remove(w->nodes[0].net, "b@127.0.0.1");
+	AWAIT(w, w->nodes[0].down == 1 && w->nodes[1].down == 1);
+	assert_int_equal(net_member_add(w->nodes[0].net, "b@127.0.0.1"), ST_OK);
+	assert_int_equal(net_member_add(w->nodes[1].net, "a@127.0.0.1"), ST_OK);
+	AWAIT(w, w->nodes[0].up >= 2 && w->nodes[1].up >= 2);
+	assert_int_equal(net_member_add(w->nodes[0].net, "a@127.0.0.1"), ST_INVALID);
+}
+
+/* The old life lines end with the old links, and both nodes live. */
+static void a_living_member_never_says_that_it_is_dead(void **state)
+{
+	struct world *w = *state;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	node_start(w, 1, 'b', "a", "cookie");
+	AWAIT(w, w->nodes[0].lives == 1 && w->nodes[1].lives == 1);
+	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1] && w->nodes[0].own[0] != 0);
+	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0] && w->nodes[0].own[1] != 0);
+	for (unsigned i = 1; i < 4; i++) {
+		net_member_remove(w->nodes[i % 2].net, i % 2 ? "a@127.0.0.1" : "b@127.0.0.1");
+		assert_int_equal(
+		    net_member_add(w->nodes[i % 2].net, i % 2 ? "a@127.0.0.1" : "b@127.0.0.1"),
+		    ST_OK);
+		AWAIT(w, w->nodes[0].lives > i && w->nodes[1].lives > i);
+	}
+	assert_int_equal(w->nodes[0].dead + w->nodes[1].dead, 0);
+}
+
+/* A process of its own that is member b of a, until it is killed. It closes ready when it has its
+ * life line. */
+static pid_t run_member(struct world *w, int *ret_ready)
+{
+	struct world own = {.host = w->host, .interface = w->interface, .base = w->base};
+	int ready[2];
+	pid_t pid;
+
+	assert_int_equal(pipe(ready), 0);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid != 0) {
+		close(ready[1]);
+		*ret_ready = ready[0];
+		return pid;
+	}
+	if (uv_loop_init(&own.loop) == 0)
+		node_start(&own, 1, 'b', "a", "cookie");
+	while (own.nodes[1].lives == 0)
+		(void)uv_run(&own.loop, UV_RUN_ONCE);
+	close(ready[1]);
+	for (;;)
+		(void)uv_run(&own.loop, UV_RUN_DEFAULT);
+}
+
+/* Its link ends with a reset, as always when something was not read; its life line does not. */
+static void the_death_of_a_busy_process_is_told(void **state)
+{
+	struct world *w = *state;
+	int ready;
+	const pid_t pid = run_member(w, &ready);
+	int status = 0;
+	char none;
+
+	node_start(w, 0, 'a', "b", "cookie");
+	AWAIT(w, w->nodes[0].up == 1 && w->nodes[0].lives == 1);
+	/* What it has not read of the life line would end that with a reset, too. */
+	assert_int_equal(read(ready, &none, 1), 0);
+	close(ready);
+	assert_int_equal(kill(pid, SIGSTOP), 0);
+	assert_int_equal(waitpid(pid, &status, WUNTRACED), pid);
+	assert_int_equal(
+	    net_send(w->nodes[0].net, "b@127.0.0.1", NET_URGENT, (const uint8_t *)"?", 1), ST_OK);
+	net_flush(w->nodes[0].net);
+	assert_int_equal(w->nodes[0].dead, 0);
+	assert_int_equal(kill(pid, SIGKILL), 0);
+	AWAIT(w, w->nodes[0].down == 1 && w->nodes[0].dead == 1);
+	assert_string_equal(w->nodes[0].why_down, "connection reset by peer");
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    WORLD_TEST(two_members_have_exactly_one_link),
+	    WORLD_TEST(who_waits_for_a_member_says_why_now_and_then),
+	    WORLD_TEST(messages_arrive_in_order_and_urgent_ones_first),
+	    WORLD_TEST(three_members_survive_the_death_of_the_one_that_serves_epmd),
+	    WORLD_TEST(a_wrong_cookie_is_refused_by_name),
+	    WORLD_TEST(a_second_node_of_a_members_name_is_refused),
+	    WORLD_TEST(garbage_is_refused_and_silence_is_cut_off),
+	    WORLD_TEST(strangers_are_limited),
+	    WORLD_TEST(a_busy_port_is_passed_over_and_a_busy_range_explained),
+	    WORLD_TEST(wrong_settings_are_explained),
+	    WORLD_TEST(pings_and_names_are_answered),
+	    WORLD_TEST(a_removed_member_is_disconnected_and_a_new_one_connected),
+	    WORLD_TEST(a_living_member_never_says_that_it_is_dead),
+	    WORLD_TEST(the_death_of_a_busy_process_is_told),
+	};
+
+	return RUN_TESTS(tests);
+}

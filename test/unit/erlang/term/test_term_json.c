@@ -1,0 +1,85 @@
+/* JSON as terms and back. */
+#include "erlang/term/term_json.h"
+
+#include <stdlib.h>
+
+#include "base/arena.h"
+#include "erlang/term/term.h"
+#include "testing.h"
+
+static void assert_term(const char *json, enum term_json_style style, const char *wanted)
+{
+	json_t *j = json_loads(json, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+	struct arena a;
+	struct buf b;
+
+	arena_init(&a, 1 << 20);
+	buf_init(&b, 1 << 16);
+	assert_non_null(j);
+	assert_non_null(term_of_json(&a, j, style));
+	term_print_pretty(&b, term_of_json(&a, j, style), 0);
+	assert_string_equal(buf_text(&b), wanted);
+	buf_close(&b);
+	arena_close(&a);
+	json_decref(j);
+}
+
+TEST(keys_of_strangers_are_binaries)
+{
+	assert_term("{\"a\":[1,2.5,true,null,\"x\"]}", TERM_JSON_DATA,
+	            "#{<<\"a\">> => [1,2.5,true,null,<<\"x\">>]}");
+	assert_term("{\"a\":null}", TERM_JSON_OURS, "#{a => undefined}");
+	assert_term("\"\"", TERM_JSON_DATA, "<<>>");
+}
+
+TEST(terms_are_json_as_in_erlang)
+{
+	const struct term *keys[2];
+	const struct term *values[2];
+	struct arena a;
+	char *text;
+	json_t *j;
+
+	arena_init(&a, 1 << 20);
+	keys[0] = term_atom(&a, "type");
+	values[0] = term_atom(&a, "object");
+	keys[1] = term_binary(&a, "n", 1);
+	values[1] = term_nil(&a);
+	j = json_of_term(term_map(&a, keys, values, 2));
+	text = json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
+	assert_string_equal(text, "{\"n\":[],\"type\":\"object\"}");
+	free(text);
+	json_decref(j);
+	arena_close(&a);
+}
+
+TEST(what_has_no_json_is_none)
+{
+	struct arena arena;
+	struct arena *a = &arena;
+	const struct term *deep;
+
+	arena_init(a, 1 << 20);
+	deep = term_nil(a);
+	for (unsigned i = 0; i < TERM_JSON_DEPTH_MAX; i++)
+		deep = term_cons(a, deep, term_nil(a));
+	assert_null(json_of_term(deep));
+	assert_null(json_of_term(term_tuple2(a, term_int(a, 1), term_int(a, 2))));
+	assert_null(json_of_term(term_binary(a, "\xff", 1)));
+	assert_null(json_of_term(term_bitstring(a, "\xff", 3)));
+	assert_null(json_of_term(term_cons(a, term_int(a, 1), term_int(a, 2))));
+	assert_null(json_of_term(
+	    term_cons(a, term_tuple2(a, term_int(a, 1), term_int(a, 2)), term_nil(a))));
+	arena_close(a);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(keys_of_strangers_are_binaries),
+	    cmocka_unit_test(terms_are_json_as_in_erlang),
+	    cmocka_unit_test(what_has_no_json_is_none),
+	};
+
+	return RUN_TESTS(tests);
+}

@@ -1,0 +1,57 @@
+/* What an MCP request finds in its session, which was read once for all of it. */
+#include <string.h>
+
+#include "gateway/internal.h"
+#include "testing.h"
+
+static struct bytes_view view(const char *text)
+{
+	return (struct bytes_view){(const uint8_t *)text, strlen(text)};
+}
+
+static void put_text(struct buf *b, const void *at, size_t len)
+{
+	buf_u32(b, (uint32_t)len);
+	buf_bytes(b, at, len);
+}
+
+/* As replica/ipc_session.c tells them. */
+static void put_key(struct buf *b, const char *name, const void *value, size_t len)
+{
+	buf_u8(b, 1);
+	put_text(b, name, strlen(name));
+	put_text(b, value, len);
+	buf_u64(b, 7);
+}
+
+TEST(where_a_server_lives_is_known_without_asking_again)
+{
+	const struct provider_memory memory = {.name = "files"};
+	const struct provider files = {.memory = &memory};
+	const struct session_id id = {{1}};
+	struct port_session session = {
+	    .protocol = view("2025-11-25"), .capabilities = view("{}"), .principal = view("")};
+	const uint64_t process = 42;
+	struct mcp_session s;
+	struct buf keys;
+
+	buf_init(&keys, SIZE_MAX);
+	put_key(&keys, MCP_KEY_LEVEL, "\4", 1);
+	put_key(&keys, MCP_KEY_PLACE "files", &process, sizeof process);
+	buf_u8(&keys, 0);
+	assert_int_equal(buf_status(&keys), ST_OK);
+	session.keys = cursor_of(keys.base, keys.len);
+	assert_true(mcp_read_session(&id, session, "", &s));
+	assert_int_equal(s.level, 4);
+	assert_int_equal(placement_known(session, &files), process);
+	buf_close(&keys);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(where_a_server_lives_is_known_without_asking_again),
+	};
+
+	return RUN_TESTS(tests);
+}

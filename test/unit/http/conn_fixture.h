@@ -1,0 +1,137 @@
+/* A connection of http/conn.h, and whoever sends and answers on it. */
+#ifndef UNIT_HTTP_CONN_FIXTURE_H
+#define UNIT_HTTP_CONN_FIXTURE_H
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "http/conn.h"
+#include "testing.h"
+
+#define SECOND ((int64_t)1000000)
+
+/* A connection and what was seen on it, one line an event. */
+struct scene {
+	struct http_conn c;
+	int64_t now_us;
+	struct http_terms terms;
+	bool hold; /* requests are not answered */
+	struct buf trace;
+};
+
+static inline void scene_open(struct scene *s)
+{
+	memset(s, 0, sizeof *s);
+	s->terms = (struct http_terms){1 << 20, true};
+	http_conn_init(&s->c, 0);
+	buf_init(&s->trace, 1 << 20);
+}
+
+static inline void scene_close(struct scene *s)
+{
+	http_conn_close(&s->c);
+	buf_close(&s->trace);
+}
+
+/* Bytes to be sent; none: "". */
+static inline size_t out_len(const struct scene *s)
+{
+	size_t len;
+
+	(void)http_conn_out(&s->c, &len);
+	return len;
+}
+
+/* What is to be sent is taken by the peer, as it stands. */
+static inline void assert_out(struct scene *s, const char *want)
+{
+	const size_t len = out_len(s);
+
+	assert_int_equal(len, strlen(want));
+	if (len == 0)
+		return;
+	assert_memory_equal(http_conn_out(&s->c, &(size_t){0}), want, len);
+	http_conn_sent(&s->c, s->now_us, len);
+}
+
+/* The first line of each answer in out, which is taken by the peer. */
+static inline void take_out(struct scene *s)
+{
+	size_t left;
+	const char *at = (const char *)http_conn_out(&s->c, &left);
+
+	while (at != NULL && left >= 9 && memcmp(at, "HTTP/1.1 ", 9) == 0) {
+		const char *end = memmem(at, left, "\r\n\r\n", 4);
+		const char *length;
+		size_t len;
+
+		if (end == NULL)
+			break;
+		len = (size_t)(end - at) + 4;
+		buf_printf(&s->trace, "< %.3s%s\n", at + 9,
+		           memmem(at, len, "Connection: close", 17) != NULL ? " close" : "");
+		length = memmem(at, len, "Content-Length: ", 16);
+		if (length != NULL && left > len && memcmp(at + len, "HTTP/", 5) != 0)
+			len += (size_t)strtoul(length + 16, NULL, 10);
+		assert_true(len <= left);
+		at += len;
+		left -= len;
+	}
+	assert_int_equal(left, 0);
+	if (out_len(s) > 0)
+		http_conn_sent(&s->c, s->now_us, out_len(s));
+}
+
+/* The next request, whatever its path. */
+static inline const struct http_request *next_request(struct scene *s)
+{
+	if (http_conn_next(&s->c, s->now_us) == HTTP_CONN_DECIDE)
+		http_conn_accept(&s->c, s->now_us, &s->terms);
+	return http_conn_next(&s->c, s->now_us) == HTTP_CONN_ASKED ? s->c.request : NULL;
+}
+
+static inline void answer(struct scene *s)
+{
+	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
+	const struct http_request *q;
+
+	while ((q = next_request(s)) != NULL) {
+		buf_printf(&s->trace, "> %.*s [%.*s]\n", (int)q->head.path.len, q->head.path.at,
+		           (int)q->body_len, q->body_len > 0 ? (const char *)q->body : "");
+		if (s->hold)
+			break;
+		http_conn_answer(&s->c, s->now_us, &a);
+	}
+	take_out(s);
+}
+
+static inline void send_bytes(struct scene *s, const char *bytes, size_t len, size_t step)
+{
+	for (size_t at = 0; at < len; at += step) {
+		http_conn_take(&s->c, s->now_us, (const uint8_t *)bytes + at,
+		               len - at < step ? len - at : step);
+		answer(s);
+	}
+}
+
+static inline void send_text(struct scene *s, const char *text)
+{
+	send_bytes(s, text, strlen(text), strlen(text));
+}
+
+/* It comes, and nobody looks at it yet. */
+static inline void take_text(struct scene *s, const char *text)
+{
+	http_conn_take(&s->c, s->now_us, (const uint8_t *)text, strlen(text));
+}
+
+static inline void assert_trace(struct scene *s, const char *want)
+{
+	assert_string_equal(s->trace.len == 0 ? "" : buf_text(&s->trace), want);
+	buf_reset(&s->trace);
+}
+
+#define HOST "Host: a\r\n"
+
+#endif

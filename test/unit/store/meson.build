@@ -1,0 +1,17 @@
+store_test_args = {'memory': ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc']}
+store_test_more = {'archive': files('steps.c'), 'snapshot': files('steps.c'), 'digest_checkpoint': files('steps.c'), 'memory': files('steps.c'),
+  'objects': files('steps.c'), 'property': files('model.c', 'model_objects.c', 'model_retry.c', 'model_upload.c'), 'commands': files('steps.c'), 'retry': files('steps.c'),
+  'upload': files('steps.c'), 'watch': files('steps.c')}
+foreach name : ['archive', 'commands', 'golden', 'snapshot', 'digest_checkpoint', 'memory', 'objects', 'property', 'retry', 'store', 'upload', 'watch']
+  test('store_' + name, executable('test_' + name, 'test_' + name + '.c', store_test_more.get(name, []),
+    dependencies: [store_dep, cmocka_dep], include_directories: [src_inc, test_inc],
+    link_args: store_test_args.get(name, []),
+    c_args: ['-DGOLDEN_DIR="' + meson.project_source_root() / 'test/golden' + '"']), suite: ['unit', 'store'],
+    timeout: 120, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+endforeach
+
+# What the state costs with a million sessions: run by hand.
+executable('measure_state', 'measure_state.c', dependencies: [store_dep], build_by_default: false)
+
+# How long large texts hold up everything else: run by hand.
+executable('measure_large', 'measure_large.c', dependencies: [store_dep], include_directories: [src_inc, test_inc], build_by_default: false)
