@@ -1,8 +1,11 @@
 # Whole clusters in virtual time (doc/testing.md). Each kept schedule once made a check fail.
 foreach name : ['answer-while-promoted', 'claimed-and-left', 'forwarded-twice', 'corrupt-entry', 'corrupt-term', 'dies-after-commit', 'disk-hangs', 'fetch-outlived', 'flood', 'flood-in-turn', 'lagging-successor', 'learner-cannot-vote', 'left-behind', 'memory-moves', 'new-owners', 'newcomer-leads', 'older-release', 'only-voter-power', 'only-voter-stop', 'power-while-appends-wait', 'refused-second-sending',
-  'slow-relay', 'snapshot-configuration', 'snapshot-lost', 'spare-left', 'standby-leads', 'stop-across-healing', 'tools-diverge', 'wipe-and-split']
+  'slow-relay', 'snapshot-configuration', 'snapshot-lost', 'spare-left', 'standby-leads', 'stop-across-healing', 'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)
 endforeach
+# Several seeds, because any change in timing decides anew which of them restart a call during an elicitation.
+test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.plan'), '--seed', '13', '--seeds', '4'],
+  suite: 'sim', timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)
 # Half of them with sanitizers, half without.
 foreach first : get_option('b_sanitize') == 'none' ? [101, 151] : [1, 51]
