@@ -86,7 +86,7 @@ static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_v
 		root = rpc_parse_envelope(text.at, text.len);
 		take_value(h, m, root);
 		json_decref(root);
-		say(h, text);
+		say(h, m, text);
 		return;
 	}
 	if (!json_is_array(root)) {
