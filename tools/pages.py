@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import sys
 
-FOLDER = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src", "web")
+FOLDER = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src", "dashboard")
 VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600
