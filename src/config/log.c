@@ -45,12 +45,6 @@ static const char *const level_names[LOG_LEVELS] = {
     [LOG_WARNING] = "warning", [LOG_ERROR] = "error",
 };
 
-const char *log_level_name(enum log_level level)
-{
-	assert(level < LOG_LEVELS);
-	return level_names[level];
-}
-
 static void put_time(struct buf *b, const struct timespec *at)
 {
 	struct tm tm;

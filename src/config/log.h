@@ -47,6 +47,4 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 void log_format(struct buf *b, bool json, const char *node, const struct timespec *at,
                 enum log_level level, const char *text);
 
-const char *log_level_name(enum log_level level);
-
 #endif

@@ -56,11 +56,6 @@ enum cluster_sight core_sight(const struct core *c, uint64_t process)
 	return cluster_sight(c->cluster, process, c->ops.now_us(c->ops.arg));
 }
 
-bool core_votes_muted(const struct core *c)
-{
-	return cluster_votes_muted(c->cluster, c->ops.now_us(c->ops.arg));
-}
-
 size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap)
 {
 	struct cluster_status status;

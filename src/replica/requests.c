@@ -330,35 +330,3 @@ void requests_deliver(struct requests *r)
 		free(copy.bytes);
 	}
 }
-
-static int64_t earlier(int64_t x, int64_t y)
-{
-	return x < y ? x : y;
-}
-
-int64_t requests_deadline_us(const struct requests *r)
-{
-	int64_t at = INT64_MAX;
-
-	if (!queue_empty(&r->done))
-		return 0;
-	/* Lists are in order of arrival, so their fronts are due first. */
-	if (!queue_empty(&r->queued))
-		at = earlier(
-		    at, CONTAINER_OF(queue_front(&r->queued), struct request, link)->deadline_us);
-	if (!queue_empty(&r->waiting))
-		at = earlier(
-		    at, CONTAINER_OF(queue_front(&r->waiting), struct request, link)->deadline_us);
-	if (!queue_empty(&r->sent)) {
-		const struct request *q = CONTAINER_OF(queue_front(&r->sent), struct request, link);
-
-		at = earlier(at, earlier(q->deadline_us, q->sent_us + REQUEST_RETRY_US));
-	}
-	if (!queue_empty(&r->batches)) {
-		const struct read_batch *b =
-		    CONTAINER_OF(queue_front(&r->batches), struct read_batch, link);
-
-		at = earlier(at, b->asked_us + REQUEST_RETRY_US);
-	}
-	return at;
-}

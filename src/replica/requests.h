@@ -114,7 +114,4 @@ void requests_refuse(struct requests *r, enum status st);
 /* Make the callbacks of finished requests. */
 void requests_deliver(struct requests *r);
 
-/* When requests_review() is wanted next; INT64_MAX: never. */
-int64_t requests_deadline_us(const struct requests *r);
-
 #endif

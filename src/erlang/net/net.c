@@ -399,11 +399,6 @@ uint16_t net_port(const struct net *n)
 	return n->port;
 }
 
-uint32_t net_creation(const struct net *n)
-{
-	return n->creation;
-}
-
 static const enum link_class classes[NET_CLASSES] = {
     [NET_URGENT] = LINK_URGENT, [NET_NORMAL] = LINK_NORMAL, [NET_BULK] = LINK_BULK};
 

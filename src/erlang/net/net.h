@@ -103,8 +103,6 @@ void net_free(struct net *n);
 
 /* Port the distribution listens on. */
 uint16_t net_port(const struct net *n);
-/* The pid that stands for this node in messages, and its creation. */
-uint32_t net_creation(const struct net *n);
 
 /* Queue bytes for a member. Copies. ST_CLOSED: no link. ST_BUSY: its queue is full (the class's
  * limit); nothing was queued. Urgent goes ahead of normal, normal ahead of bulk; a bulk message
