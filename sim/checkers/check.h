@@ -41,15 +41,10 @@
 	X(SHUTDOWN, "shutdown",                                                                    \
 	  "a countdown outlives healing, ends early, late or in a majority, or before the start "  \
 	  "period of a node that never served; a node stops without one, and was not removed")     \
-	X(EPOCH, "epoch",                                                                          \
-	  "the epoch of a session or task goes back, or does not grow with a new owner")           \
+	X(EPOCH, "epoch", "the epoch of a session goes back, or does not grow with a new owner")   \
 	X(DUPLICATE, "duplicate",                                                                  \
 	  "a session is created twice and not deleted in between; something that nobody made")     \
-	X(TASK, "task",                                                                            \
-	  "a task ends twice, is changed by an owner of the past, is not there after its id was "  \
-	  "told, or waits for a lost owner")                                                       \
 	X(STREAM, "stream", "an event is lost, renumbered or out of order")                        \
-	X(QUESTION, "question", "a question is lost or answered twice")                            \
 	X(EXPIRY, "expiry",                                                                        \
 	  "something ends though it was used within its time to live, by the leaders' stamps; "    \
 	  "stays long after it; is gone though nobody ended it; a use is not written down")        \

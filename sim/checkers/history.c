@@ -1,6 +1,6 @@
 /* The history of all clients, judged at the end by the linearizability checker of sim/lin, which
  * knows nothing of logs. In it a session is a register: created with 0, written by puts, null
- * when absent. A handle without a time to live is one, too, created with a value. Counts span all
+ * when absent. This includes compare-and-set sessions without a TTL. Counts span all
  * sessions and are left out. */
 #include <assert.h>
 #include <inttypes.h>
@@ -64,9 +64,9 @@ void check_invoked(struct world *w, const struct op *op)
 		return;
 	asked.process = number(h, op->process);
 	asked.key = key(h, op);
-	if (op->kind == OP_PUT || op->kind == OP_SET || op->kind == OP_MINT)
+	if (op->kind == OP_PUT || op->kind == OP_SET)
 		asked.value = number(h, op->id);
-	else if (op->kind == OP_CREATE)
+	else if (op->kind == OP_CREATE || op->kind == OP_MINT)
 		asked.value = number(h, 0);
 	st = history_invoke(h, &asked, w->now_us);
 	assert(st == ST_OK);

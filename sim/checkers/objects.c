@@ -1,5 +1,5 @@
 /* Checkers of what clients made beside the registers: that it is there when that was told and
- * until it ends, that tasks end once and change by their present owner only, that epochs grow.
+ * until it ends, and that epochs grow.
  *
  * All answers that leave a node are looked at, and each new state once, on the node that reaches
  * it first: that all nodes have the same state is another checker's. */
@@ -11,10 +11,9 @@
 #include "sim/environment/member.h"
 
 enum {
-	UNCHANGED_EVERY = 8,  /* what says that it did not change is looked at so seldom */
-	LOOK_US = 500000,     /* what goes on without disturbance is looked at so often */
-	CALM_US = 2000000,    /* a leader has done what was due after so long */
-	DECIDED_US = 3000000, /* ... and decided about the tasks of lost owners after this */
+	UNCHANGED_EVERY = 8, /* what says that it did not change is looked at so seldom */
+	LOOK_US = 500000,    /* what goes on without disturbance is looked at so often */
+	CALM_US = 2000000,   /* a leader has done what was due after so long */
 };
 
 void thing_fail(struct world *w, enum check check, uint64_t number, const char *fmt, ...)
@@ -52,7 +51,7 @@ void thing_place(struct world *w, uint64_t number, uint64_t op, uint64_t revisio
 		           op, *known, revision);
 }
 
-/* --- Epochs and tasks ---------------------------------------------------------------- */
+/* --- Epochs -------------------------------------------------------------------------- */
 
 /* An epoch as of a place in the log; fresh: somebody took it over there. */
 static void see_epoch(struct world *w, uint64_t number, uint64_t index, uint64_t epoch, bool fresh)
@@ -72,41 +71,6 @@ static void see_epoch(struct world *w, uint64_t number, uint64_t index, uint64_t
 	t->epoch = epoch > t->epoch ? epoch : t->epoch;
 }
 
-/* It ended at this place, by this operation (0: not known). */
-static void see_end(struct world *w, uint64_t number, uint64_t revision, uint64_t op)
-{
-	struct thing_watch *t = thing_watch(w, number);
-
-	if ((t->finished != 0 && t->finished != revision) ||
-	    (op != 0 && t->finisher != 0 && t->finisher != op))
-		thing_fail(w, CHECK_TASK, number,
-		           "it ended at entry %" PRIu64 " (operation %" PRIu64
-		           ") and again at %" PRIu64 " (operation %" PRIu64 ")",
-		           t->finished, t->finisher, revision, op);
-	t->finished = revision;
-	t->finisher = op != 0 ? op : t->finisher;
-}
-
-static void see_task(struct world *w, uint64_t number, uint64_t index,
-                     const struct thing_seen *seen)
-{
-	struct thing_watch *t = thing_watch(w, number);
-
-	see_epoch(w, number, index, seen->epoch, false);
-	if (seen->state == TASK_WORKING || seen->state == TASK_INPUT_REQUIRED) {
-		if (t->finished != 0 && t->finished <= index)
-			thing_fail(w, CHECK_TASK, number,
-			           "it ended at entry %" PRIu64 " and goes on at %" PRIu64,
-			           t->finished, index);
-		return;
-	}
-	see_end(w, number, seen->revision, 0);
-	if (t->state != TASK_WORKING && t->state != seen->state)
-		thing_fail(w, CHECK_TASK, number, "it was %s and is %s", task_state_text(t->state),
-		           task_state_text(seen->state));
-	t->state = seen->state;
-}
-
 /* --- Answers ------------------------------------------------------------------------- */
 
 static void told_made(struct world *w, const struct op *op)
@@ -120,18 +84,7 @@ static void told_made(struct world *w, const struct op *op)
 	t->made = op->revision;
 }
 
-/* A step of a task by whoever is its owner by the epoch that he tells. */
-static void told_step(struct world *w, const struct op *op)
-{
-	if (op->epoch != op->numbers[0])
-		thing_fail(w, CHECK_TASK, op->thing,
-		           "operation %" PRIu64 " changed it under epoch %" PRIu64
-		           ", it has epoch %" PRIu64,
-		           op->id, op->numbers[0], op->epoch);
-	see_epoch(w, op->thing, op->revision, op->epoch, false);
-}
-
-/* A handle was set where it had the revision that was expected: no change lies in between. */
+/* Check that no write lies between a successful compare-and-set and its expected revision. */
 static void told_set(struct world *w, const struct op *op)
 {
 	struct thing_watch *t = thing_watch(w, op->thing);
@@ -150,7 +103,6 @@ static void told_written(struct world *w, const struct op *op)
 	switch (op->kind) {
 	case OP_OPEN:
 	case OP_MINT:
-	case OP_TASK:
 		told_made(w, op);
 		break;
 	case OP_SET:
@@ -159,31 +111,14 @@ static void told_written(struct world *w, const struct op *op)
 	case OP_APPEND:
 		stream_appended(w, op);
 		break;
-	case OP_ASK:
-		question_asked(w, op);
-		break;
-	case OP_ANSWER:
-		question_answered(w, op);
-		break;
 	case OP_CLAIM:
-	case OP_TAKE:
 		see_epoch(w, op->thing, op->revision, op->epoch, true);
-		break;
-	case OP_STEP:
-		told_step(w, op);
-		break;
-	case OP_FINISH:
-		told_step(w, op);
-		see_end(w, op->thing, op->revision, op->id);
-		break;
-	case OP_CANCEL:
-		see_end(w, op->thing, op->revision, op->id);
 		break;
 	default:
 		break;
 	}
-	/* Streams and questions are the server's doing: no use of the session. */
-	if (op->kind == OP_OPEN || op->kind == OP_ANSWER || op->kind == OP_CLAIM ||
+	/* Stream commands come from the server and do not extend the session's TTL. */
+	if (op->kind == OP_OPEN || op->kind == OP_CLAIM ||
 	    things_at(w, op->thing)->kind != THING_SESSION)
 		expiry_written(w, op);
 }
@@ -196,7 +131,7 @@ static void told_absent(struct world *w, const struct op *op)
 
 	if (t->made != 0 && t->made <= op->index && t->ends == 0 &&
 	    (thing->ttl_ms == 0 || t->seen_index > op->index))
-		thing_fail(w, thing->kind == THING_TASK ? CHECK_TASK : CHECK_EXPIRY, op->thing,
+		thing_fail(w, CHECK_EXPIRY, op->thing,
 		           "it was made at entry %" PRIu64 " and is not there at entry %" PRIu64,
 		           t->made, op->index);
 }
@@ -209,14 +144,10 @@ static void told_read(struct node *node, const struct op *op, const struct thing
 		told_absent(w, op);
 		return;
 	}
-	if (op->kind == OP_USE || op->kind == OP_SHOW) /* a task lives on by its changes only */
+	if (op->kind == OP_USE || op->kind == OP_SHOW)
 		expiry_used(node, op->thing, seen);
 	if (op->kind == OP_REPLAY)
 		stream_seen(w, op->thing, op->numbers, op->index, seen);
-	else if (op->kind == OP_QUESTION)
-		question_seen(w, op->thing, op->numbers[1], op->index, seen);
-	else if (op->kind == OP_POLL)
-		see_task(w, op->thing, op->index, seen);
 	else if (op->kind == OP_USE)
 		see_epoch(w, op->thing, op->index, seen->epoch, false);
 }
@@ -233,7 +164,7 @@ void check_thing_reply(struct node *node, const struct op *answer, const struct 
 
 static bool ends_it(const struct op *op)
 {
-	return op->kind == OP_END || op->kind == OP_DROP || op->kind == OP_FORGET;
+	return op->kind == OP_END || op->kind == OP_DROP;
 }
 
 void thing_invoked(struct world *w, const struct op *op)
@@ -248,8 +179,6 @@ void thing_invoked(struct world *w, const struct op *op)
 	t->ends += ends_it(op);
 	if (op->kind == OP_TRIM && op->numbers[1] > t->streams[op->numbers[0] - 1].trimmed)
 		t->streams[op->numbers[0] - 1].trimmed = op->numbers[1];
-	if (op->kind == OP_DISMISS)
-		question_wanted_gone(w, op);
 }
 
 void thing_outcome(struct world *w, const struct op *op)
@@ -260,11 +189,10 @@ void thing_outcome(struct world *w, const struct op *op)
 
 /* --- States -------------------------------------------------------------------------- */
 
-/* The streams and the newest question of a session. */
+/* Check all streams of a session. */
 static void see_session(struct world *w, uint64_t number, const struct store *store, uint64_t index)
 {
 	const struct thing *thing = things_at(w, number);
-	const uint64_t question[2] = {0, thing->question};
 	struct thing_seen seen;
 
 	for (uint64_t stream = 1; stream <= THING_STREAMS; stream++) {
@@ -273,10 +201,6 @@ static void see_session(struct world *w, uint64_t number, const struct store *st
 		things_look(store, thing, asked, &seen);
 		stream_seen(w, number, asked, index, &seen);
 	}
-	if (thing->question == 0)
-		return;
-	things_look(store, thing, question, &seen);
-	question_seen(w, number, thing->question, index, &seen);
 }
 
 static void see_gone(struct world *w, uint64_t number, uint64_t before, uint64_t index)
@@ -311,8 +235,6 @@ static bool see_thing(struct world *w, uint64_t number, const struct store *stor
 		see_epoch(w, number, index, seen.epoch, false);
 		if (seen.revision != t->revision || index % UNCHANGED_EVERY == 0)
 			see_session(w, number, store, index);
-	} else if (thing->kind == THING_TASK) {
-		see_task(w, number, index, &seen);
 	}
 	t->revision = seen.revision;
 	return true;
@@ -324,8 +246,7 @@ void thing_turn(struct node *node)
 	struct checks *k = w->checks;
 	const struct store *store = core_store(node->core);
 	uint64_t before = k->things_index;
-	size_t n[THING_KINDS] = {0};
-	struct store_usage usage;
+	size_t n = 0;
 
 	if (store_index(store) <= before)
 		return;
@@ -335,49 +256,12 @@ void thing_turn(struct node *node)
 		k->things_first++;
 	for (uint64_t i = k->things_first; i <= things_count(w); i++) {
 		if (thing_watch(w, i)->live && see_thing(w, i, store, before))
-			n[things_at(w, i)->kind]++;
+			n++;
 	}
-	store_usage(store, &usage);
-	if (usage.handles != n[THING_HANDLE] || usage.tasks != n[THING_TASK])
-		world_fail(w, CHECK_DUPLICATE,
-		           "%s has %zu handles and %zu tasks, clients made %zu and %zu", node->name,
-		           usage.handles, usage.tasks, n[THING_HANDLE], n[THING_TASK]);
-	session_count(node, n[THING_SESSION]);
+	session_count(node, n);
 }
 
 /* --- Without disturbance ------------------------------------------------------------- */
-
-static bool runs(const struct world *w, uint64_t origin)
-{
-	for (unsigned i = 0; i < w->n; i++) {
-		if (w->nodes[i].core != NULL && core_origin(w->nodes[i].core) == origin)
-			return true;
-	}
-	return false;
-}
-
-/* A task of a lost owner fails, or waits for another one. */
-static void check_orphan(struct node *leader, uint64_t number, const struct thing_seen *seen)
-{
-	struct world *w = leader->world;
-	struct thing_watch *t = thing_watch(w, number);
-	int64_t since_us = w->checks->watches[leader->at].led_us;
-
-	if (!seen->present || seen->owner == 0 || seen->state > TASK_INPUT_REQUIRED ||
-	    runs(w, seen->owner)) {
-		t->orphan_us = 0;
-		return;
-	}
-	if (t->orphan_us == 0)
-		t->orphan_us = w->now_us;
-	since_us = since_us > t->orphan_us ? since_us : t->orphan_us;
-	since_us = since_us > w->healed_us ? since_us : w->healed_us;
-	if (w->settled_us > 0 && w->now_us - since_us > THING_ORPHAN_US + DECIDED_US)
-		thing_fail(w, CHECK_TASK, number,
-		           "its owner has been gone for %" PRId64
-		           " ms, and nothing was decided about it",
-		           (w->now_us - t->orphan_us) / 1000);
-}
 
 void thing_time(struct world *w)
 {
@@ -395,8 +279,6 @@ void thing_time(struct world *w)
 		if (!thing_watch(w, i)->live && thing_watch(w, i)->used.at_us == 0)
 			continue;
 		things_look(core_store(leader->core), things_at(w, i), nothing, &seen);
-		if (things_at(w, i)->kind == THING_TASK)
-			check_orphan(leader, i, &seen);
 		if (w->settled_us > 0 && w->now_us - led_us > CALM_US &&
 		    w->now_us - w->healed_us > CALM_US)
 			expiry_time(leader, i, &seen);

@@ -20,16 +20,6 @@ struct stream_watch {
 	uint64_t trimmed; /* highest number that anybody wanted to be trimmed */
 };
 
-enum { QUESTIONS_WATCHED = 16 };
-
-struct question_watch {
-	uint64_t id; /* 0: unused */
-	uint64_t revision;
-	uint64_t answer;   /* operation that answered it; 0: none known ... */
-	uint64_t answered; /* ... at this place */
-	bool dismissed;    /* somebody wanted that */
-};
-
 /* A use in a calm world, which must be written down soon. */
 struct use_watch {
 	int64_t at_us;  /* when; 0: none is waited for */
@@ -52,13 +42,8 @@ struct thing_watch {
 	uint64_t use;         /* an operation that counts as use, to be found in the log; 0: none */
 	uint64_t epoch_index; /* newest place at which its epoch was told ... */
 	uint64_t epoch;       /* ... and that */
-	uint64_t set_index;   /* of a handle: newest change that was told */
-	uint64_t finished;    /* of a task: where it ended; 0: not known ... */
-	uint64_t finisher;    /* ... by which operation; 0: not known */
-	enum task_state state; /* ... how, as a state had it */
-	int64_t orphan_us;     /* its owner was first seen not to run; 0: it runs */
+	uint64_t set_index;   /* THING_CAS: last acknowledged write */
 	struct use_watch used;
-	struct question_watch questions[QUESTIONS_WATCHED];
 	struct stream_watch streams[THING_STREAMS];
 };
 
@@ -80,12 +65,6 @@ void thing_place(struct world *w, uint64_t number, uint64_t op, uint64_t revisio
 void stream_seen(struct world *w, uint64_t number, const uint64_t asked[2], uint64_t index,
                  const struct thing_seen *seen);
 void stream_appended(struct world *w, const struct op *op);
-void question_asked(struct world *w, const struct op *op);
-void question_answered(struct world *w, const struct op *op);
-void question_wanted_gone(struct world *w, const struct op *op);
-/* A question with this id as a state had it. */
-void question_seen(struct world *w, uint64_t number, uint64_t id, uint64_t index,
-                   const struct thing_seen *seen);
 
 /* expiry.c: it is there at this index, or has gone since the index before. */
 void expiry_present(struct world *w, uint64_t number, uint64_t index,

@@ -1,8 +1,8 @@
-/* Checkers of the streams and questions of sessions.
+/* Checkers of the streams of sessions.
  *
  * An event has one number for ever and numbers follow the log; what was appended stays until it
- * is trimmed or pushed out by newer ones. A question is answered once and stays until somebody
- * dismisses it. All answers are looked at, and every new state. */
+ * is trimmed or pushed out by newer ones.
+ * All answers are looked at, and every new state. */
 #include <inttypes.h>
 
 #include "sim/checkers/objects.h"
@@ -128,82 +128,4 @@ void stream_seen(struct world *w, uint64_t number, const uint64_t asked[2], uint
 {
 	check_kept(w, number, asked[0], index, seen);
 	check_whole(w, number, asked, seen);
-}
-
-/* --- Questions ----------------------------------------------------------------------- */
-
-/* NULL: it is not watched. */
-static struct question_watch *question_of(struct world *w, uint64_t number, uint64_t id)
-{
-	struct thing_watch *t = thing_watch(w, number);
-
-	for (unsigned i = 0; i < QUESTIONS_WATCHED && id != 0; i++) {
-		if (t->questions[i].id == id)
-			return &t->questions[i];
-	}
-	return NULL;
-}
-
-void question_asked(struct world *w, const struct op *op)
-{
-	struct thing_watch *t = thing_watch(w, op->thing);
-
-	if (question_of(w, op->thing, op->detail) != NULL)
-		return; /* the same answer once more */
-	for (unsigned i = 0; i < QUESTIONS_WATCHED; i++) {
-		if (t->questions[i].id != 0)
-			continue;
-		t->questions[i].id = op->detail;
-		t->questions[i].revision = op->revision;
-		return;
-	}
-}
-
-static void see_answer(struct world *w, uint64_t number, struct question_watch *q, uint64_t answer)
-{
-	if (q->answer != 0 && q->answer != answer)
-		thing_fail(w, CHECK_QUESTION, number,
-		           "question %" PRIu64 " is answered by operations %" PRIu64
-		           " and %" PRIu64,
-		           q->id, q->answer, answer);
-	q->answer = answer;
-}
-
-void question_answered(struct world *w, const struct op *op)
-{
-	struct question_watch *q = question_of(w, op->thing, op->numbers[0]);
-
-	if (q == NULL)
-		return;
-	see_answer(w, op->thing, q, op->id);
-	q->answered = op->revision;
-}
-
-void question_wanted_gone(struct world *w, const struct op *op)
-{
-	struct question_watch *q = question_of(w, op->thing, op->numbers[0]);
-
-	if (q != NULL)
-		q->dismissed = true;
-}
-
-void question_seen(struct world *w, uint64_t number, uint64_t id, uint64_t index,
-                   const struct thing_seen *seen)
-{
-	struct question_watch *q = question_of(w, number, id);
-
-	if (q == NULL || q->revision > index)
-		return;
-	if (!seen->asked && !q->dismissed)
-		thing_fail(w, CHECK_QUESTION, number,
-		           "question %" PRIu64 " is not there at entry %" PRIu64, id, index);
-	if (!seen->asked)
-		return;
-	if (seen->answer != 0)
-		see_answer(w, number, q, seen->answer);
-	else if (q->answered != 0 && q->answered <= index)
-		thing_fail(w, CHECK_QUESTION, number,
-		           "the answer of entry %" PRIu64 " to question %" PRIu64
-		           " is lost at entry %" PRIu64,
-		           q->answered, id, index);
 }

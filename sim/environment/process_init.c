@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "sim/environment/process.h"
-#include "sim/workloads/object.h"
 
 /* One of three was started to join, with a vote or without; the others wait for an order. */
 static void configure_standby(struct node *node)
@@ -28,7 +27,6 @@ static void configure(struct world *w, struct node *node, struct prng *p)
 	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
 	node->config.reads_by_lease = prng_next(p) % 5 == 0;
 	node->config.request_timeout_us = 5000000;
-	node->config.orphan_us = THING_ORPHAN_US;
 	if (election != 250) { /* in two worlds of five the members compare their states */
 		node->config.audit_us = 2000000;
 		node->config.scrub_us = 20000000;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 enum {
-	SLOTS_MAX = 4,     /* of one kind in use at a time */
+	SLOTS_MAX = 3,     /* of one kind in use at a time */
 	ID_FIRST_BYTES = 4 /* ids begin in so many ways */
 };
 
@@ -16,11 +16,9 @@ struct things {
 	uint64_t slots[THING_KINDS][SLOTS_MAX]; /* in use; 0: none yet */
 };
 
-static const unsigned slots_n[THING_KINDS] = {
-    [THING_SESSION] = 3, [THING_HANDLE] = 2, [THING_TASK] = 4};
+static const unsigned slots_n[THING_KINDS] = {[THING_SESSION] = 3, [THING_CAS] = 2};
 
-static const enum op_kind makers[THING_KINDS] = {
-    [THING_SESSION] = OP_OPEN, [THING_HANDLE] = OP_MINT, [THING_TASK] = OP_TASK};
+static const enum op_kind makers[THING_KINDS] = {[THING_SESSION] = OP_OPEN, [THING_CAS] = OP_MINT};
 
 /* What is done to a thing, how often. */
 static const struct choice {
@@ -28,13 +26,9 @@ static const struct choice {
 	enum op_kind op;
 	unsigned percent;
 } choices[] = {
-    {THING_SESSION, OP_USE, 22},     {THING_SESSION, OP_APPEND, 28}, {THING_SESSION, OP_REPLAY, 16},
-    {THING_SESSION, OP_TRIM, 5},     {THING_SESSION, OP_ASK, 8},     {THING_SESSION, OP_ANSWER, 8},
-    {THING_SESSION, OP_QUESTION, 5}, {THING_SESSION, OP_DISMISS, 2}, {THING_SESSION, OP_CLAIM, 4},
-    {THING_SESSION, OP_END, 2},      {THING_HANDLE, OP_SHOW, 50},    {THING_HANDLE, OP_SET, 44},
-    {THING_HANDLE, OP_DROP, 6},      {THING_TASK, OP_POLL, 34},      {THING_TASK, OP_STEP, 28},
-    {THING_TASK, OP_FINISH, 13},     {THING_TASK, OP_CANCEL, 7},     {THING_TASK, OP_TAKE, 14},
-    {THING_TASK, OP_FORGET, 4},
+    {THING_SESSION, OP_USE, 22}, {THING_SESSION, OP_APPEND, 38}, {THING_SESSION, OP_REPLAY, 21},
+    {THING_SESSION, OP_TRIM, 5}, {THING_SESSION, OP_CLAIM, 12},  {THING_SESSION, OP_END, 2},
+    {THING_CAS, OP_SHOW, 50},    {THING_CAS, OP_SET, 44},        {THING_CAS, OP_DROP, 6},
 };
 
 static struct thing *thing_at(const struct world *w, uint64_t number)
@@ -100,9 +94,7 @@ static void make(struct things *t, enum thing_kind kind, unsigned slot, struct o
 	t->slots[kind][slot] = t->n;
 	op->kind = makers[kind];
 	op->thing = t->n;
-	op->numbers[kind == THING_HANDLE ? 0 : kind == THING_SESSION ? 1 : 2] = thing->ttl_ms;
-	if (kind == THING_TASK)
-		op->numbers[1] = prng_next(&t->random) & 1 ? TASK_ORPHAN_CLAIM : TASK_ORPHAN_FAIL;
+	op->numbers[1] = thing->ttl_ms;
 }
 
 /* The numbers of an operation on a thing that is there. */
@@ -124,29 +116,8 @@ static void fill(struct prng *p, const struct thing *thing, struct op *op)
 		for (unsigned i = 0; i < 4 && op->numbers[1] > 0; i++)
 			op->numbers[1] -= prng_next(p) & 1;
 		break;
-	case OP_ASK:
-		op->numbers[0] = stream + 1;
-		break;
-	case OP_ANSWER:
-	case OP_DISMISS:
-		op->numbers[0] = thing->question;
-		break;
-	case OP_QUESTION:
-		op->numbers[1] = thing->question;
-		break;
 	case OP_SET:
 		op->numbers[0] = prng_next(p) & 1 ? known(p, thing->revision) : 0;
-		break;
-	case OP_STEP:
-		op->numbers[0] = known(p, thing->epoch);
-		op->numbers[1] = prng_next(p) & 1 ? TASK_WORKING : TASK_INPUT_REQUIRED;
-		break;
-	case OP_FINISH:
-		op->numbers[0] = known(p, thing->epoch);
-		op->numbers[1] = prng_next(p) & 1 ? TASK_COMPLETED : TASK_FAILED;
-		break;
-	case OP_TAKE:
-		op->numbers[0] = known(p, thing->epoch);
 		break;
 	default:
 		break;
@@ -156,7 +127,7 @@ static void fill(struct prng *p, const struct thing *thing, struct op *op)
 void things_choose(struct world *w, struct op *op)
 {
 	static const enum thing_kind rolls[] = {THING_SESSION, THING_SESSION, THING_SESSION,
-	                                        THING_HANDLE,  THING_TASK,    THING_TASK};
+	                                        THING_CAS,     THING_CAS,     THING_SESSION};
 	struct things *t = w->things;
 	enum thing_kind kind = rolls[prng_next(&t->random) % 6];
 	unsigned slot = (unsigned)(prng_next(&t->random) % slots_n[kind]);
@@ -179,10 +150,8 @@ void things_address(struct world *w, struct op *op)
 {
 	uint64_t origin = core_origin(w->nodes[op->node].core);
 
-	if (op->kind == OP_TASK || op->kind == OP_CLAIM || op->kind == OP_OPEN)
+	if (op->kind == OP_CLAIM || op->kind == OP_OPEN)
 		op->numbers[0] = origin;
-	else if (op->kind == OP_TAKE)
-		op->numbers[1] = origin;
 }
 
 /* --- Learning ------------------------------------------------------------------------ */
@@ -192,30 +161,18 @@ static void learn_written(struct thing *t, const struct op *op)
 	switch (op->kind) {
 	case OP_OPEN:
 	case OP_MINT:
-	case OP_TASK:
 		t->made = true;
-		t->epoch = op->epoch;
 		t->revision = op->revision;
 		break;
 	case OP_APPEND:
 		if (op->detail + 1 > t->next[op->numbers[0] - 1])
 			t->next[op->numbers[0] - 1] = op->detail + 1;
 		break;
-	case OP_ASK:
-		t->question = op->detail;
-		break;
 	case OP_SET:
 		t->revision = op->revision;
 		break;
-	case OP_TAKE:
-	case OP_CLAIM:
-		t->epoch = op->epoch;
-		break;
-	case OP_FINISH:
-	case OP_CANCEL:
 	case OP_END:
 	case OP_DROP:
-	case OP_FORGET:
 		t->over = true;
 		break;
 	default:
@@ -231,14 +188,11 @@ void things_learn(struct world *w, const struct op *op, const struct thing_seen 
 		t->over = t->over || op->id == t->create;
 	} else if (op_reads(op->kind)) {
 		t->over = t->over || (t->made && !seen->present);
-		if (seen->present && seen->epoch > t->epoch)
-			t->epoch = seen->epoch;
 		if (seen->present && seen->revision > t->revision)
 			t->revision = seen->revision;
 	} else if (op->result == RESULT_OK) {
 		learn_written(t, op);
-	} else if (op->result == RESULT_NOT_FOUND || op->result == RESULT_FINISHED ||
-	           op->id == t->create) {
+	} else if (op->result == RESULT_NOT_FOUND || op->id == t->create) {
 		t->over = true;
 	}
 }
@@ -280,17 +234,6 @@ static void look_stream(const struct streams *streams, uint64_t stream, uint64_t
 		ret->n_events = 0;
 }
 
-static void look_question(const struct pending *pending, uint64_t question, struct thing_seen *ret)
-{
-	struct question_view view;
-
-	if (pending == NULL || pending_get(pending, question, &view) != ST_OK)
-		return;
-	ret->asked = true;
-	(void)value_of(view.question, view.question_len, ret);
-	ret->answer = view.answered ? value_of(view.answer, view.answer_len, ret) : 0;
-}
-
 static void look_session(const struct store *store, const struct thing *t,
                          const uint64_t numbers[2], struct thing_seen *ret)
 {
@@ -301,54 +244,20 @@ static void look_session(const struct store *store, const struct thing *t,
 		return;
 	ret->epoch = view.epoch;
 	ret->revision = view.revision;
-	ret->owner = view.owner;
 	ret->active_ms = view.active_ms;
 	ret->ttl_ms = (int64_t)view.ttl_ms;
 	look_stream(store_streams(store, &t->id), numbers[0], numbers[1], ret);
-	look_question(store_pending(store, &t->id), numbers[1], ret);
-}
-
-static void look_handle(const struct store *store, const struct thing *t, struct thing_seen *ret)
-{
-	struct handle_view view;
-
-	ret->present = store_handle(store, &t->id, &view) == ST_OK;
-	if (!ret->present)
-		return;
-	ret->revision = view.revision;
-	ret->active_ms = view.active_ms;
-	ret->ttl_ms = view.ttl_ms;
-	ret->value = value_of(view.value.at, view.value.len, ret);
-}
-
-static void look_task(const struct store *store, const struct thing *t, struct thing_seen *ret)
-{
-	struct task_view view;
-
-	ret->present = store_task(store, &t->id, &view) == ST_OK;
-	if (!ret->present)
-		return;
-	ret->epoch = view.epoch;
-	ret->revision = view.revision;
-	ret->owner = view.owner;
-	ret->active_ms = view.active_ms;
-	ret->ttl_ms = view.ttl_ms;
-	ret->state = view.state;
-	(void)value_of(view.arguments.at, view.arguments.len, ret);
-	if (view.result.len > 0)
-		(void)value_of(view.result.at, view.result.len, ret);
 }
 
 void things_look(const struct store *store, const struct thing *t, const uint64_t numbers[2],
                  struct thing_seen *ret)
 {
+	struct value_view value;
+
 	memset(ret, 0, sizeof *ret);
-	if (t->kind == THING_SESSION)
-		look_session(store, t, numbers, ret);
-	else if (t->kind == THING_HANDLE)
-		look_handle(store, t, ret);
-	else
-		look_task(store, t, ret);
+	look_session(store, t, numbers, ret);
+	if (store_value_view(store, &t->id, (const uint8_t *)"v", 1, &value) == ST_OK)
+		ret->value = value_of(value.bytes, value.len, ret);
 }
 
 /* --- Making and freeing -------------------------------------------------------------- */

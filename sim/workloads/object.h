@@ -1,9 +1,8 @@
-/* What clients keep beside the registers: sessions that end, with streams and questions; handles;
- * tasks.
+/* Short-lived sessions: some carry event streams, others hold one compare-and-set register.
  *
  * Each has an id that is used for one life only. A few of each kind are in use at a time, so that
- * clients meet in them; what one client was told of a thing (its epoch, its newest event, its
- * question) the others know, too, as if they were one application. */
+ * clients meet in them; what one client was told of a thing (its revision, its newest event)
+ * the others know, too, as if they were one application. */
 #ifndef SIM_WORKLOADS_OBJECT_H
 #define SIM_WORKLOADS_OBJECT_H
 
@@ -11,14 +10,13 @@
 #include "sim/world.h"
 #include "store/objects.h"
 
-enum thing_kind { THING_SESSION, THING_HANDLE, THING_TASK, THING_KINDS };
+enum thing_kind { THING_SESSION, THING_CAS, THING_KINDS };
 
 enum {
-	THINGS_MAX = 2048,         /* of one run */
-	THING_STREAMS = 2,         /* of a session, numbered from 1 */
-	THING_EVENTS = 128,        /* of a stream in the life of its session */
-	THING_KEEPS = 6,           /* events that stay in a stream */
-	THING_ORPHAN_US = 1500000, /* the owner of a task is gone after so long */
+	THINGS_MAX = 2048,  /* of one run */
+	THING_STREAMS = 2,  /* of a session, numbered from 1 */
+	THING_EVENTS = 128, /* of a stream in the life of its session */
+	THING_KEEPS = 6,    /* events that stay in a stream */
 };
 
 struct thing {
@@ -31,9 +29,7 @@ struct thing {
 	bool over;       /* ... or that it is gone or finished, or cannot be made */
 
 	/* What clients were told last. */
-	uint64_t epoch;
-	uint64_t revision; /* of a handle */
-	uint64_t question;
+	uint64_t revision;            /* THING_CAS */
 	uint64_t next[THING_STREAMS]; /* number of a stream's next event */
 };
 
@@ -47,18 +43,14 @@ struct thing_seen {
 	bool present;
 	uint64_t epoch;
 	uint64_t revision;
-	uint64_t owner;
 	int64_t active_ms;
 	int64_t ttl_ms;
-	uint64_t value;        /* of a handle: the operation that wrote it */
-	enum task_state state; /* of a task */
-	uint64_t first;        /* oldest event of the stream; 0: no such stream */
-	uint64_t next;         /* the number of its next one; 0: no such stream */
+	uint64_t value; /* THING_CAS: the operation that wrote it */
+	uint64_t first; /* oldest event of the stream; 0: no such stream */
+	uint64_t next;  /* the number of its next one; 0: no such stream */
 	size_t n_events;
 	struct thing_event events[THING_KEEPS];
-	bool asked;      /* the question is there ... */
-	uint64_t answer; /* ... and answered by this operation; 0: it is not */
-	bool torn;       /* some text is not as anybody wrote it */
+	bool torn; /* some text is not as anybody wrote it */
 };
 
 struct things *things_new(struct world *w);
@@ -75,7 +67,7 @@ void things_address(struct world *w, struct op *op);
 /* A client knows the outcome. */
 void things_learn(struct world *w, const struct op *op, const struct thing_seen *seen);
 
-/* Of a session: this stream behind a number, and this question. */
+/* Read a session, including the events of stream numbers[0] after event numbers[1]. */
 void things_look(const struct store *store, const struct thing *t, const uint64_t numbers[2],
                  struct thing_seen *ret);
 

@@ -29,21 +29,10 @@ static const struct {
     [OP_APPEND] = {"append", false, COMMAND_APPEND, 0},
     [OP_TRIM] = {"trim", false, COMMAND_TRIM, NO_TEXT},
     [OP_REPLAY] = {.name = "replay", .reads = true},
-    [OP_ASK] = {"question", false, COMMAND_ASK, 0},
-    [OP_ANSWER] = {"answer", false, COMMAND_ANSWER, 0},
-    [OP_DISMISS] = {"dismiss", false, COMMAND_DISMISS, NO_TEXT},
-    [OP_QUESTION] = {.name = "answered?", .reads = true},
-    [OP_MINT] = {"mint", false, COMMAND_HANDLE_CREATE, 1},
-    [OP_SET] = {"set", false, COMMAND_HANDLE_PUT, 0},
+    [OP_MINT] = {.name = "mint"},
+    [OP_SET] = {.name = "set"},
     [OP_SHOW] = {.name = "show", .reads = true},
-    [OP_DROP] = {"drop", false, COMMAND_HANDLE_DELETE, NO_TEXT},
-    [OP_TASK] = {"task", false, COMMAND_TASK_CREATE, 2},
-    [OP_STEP] = {"step", false, COMMAND_TASK_UPDATE, 0},
-    [OP_FINISH] = {"finish", false, COMMAND_TASK_UPDATE, 1},
-    [OP_CANCEL] = {"cancel", false, COMMAND_TASK_CANCEL, NO_TEXT},
-    [OP_TAKE] = {"take", false, COMMAND_TASK_CLAIM, NO_TEXT},
-    [OP_POLL] = {.name = "poll", .reads = true},
-    [OP_FORGET] = {"forget", false, COMMAND_TASK_DELETE, NO_TEXT},
+    [OP_DROP] = {.name = "drop"},
 };
 
 const char *op_name(enum op_kind kind)
@@ -58,8 +47,7 @@ bool op_reads(enum op_kind kind)
 
 static bool makes(const struct op *op)
 {
-	return op->kind == OP_CREATE || op->kind == OP_OPEN || op->kind == OP_MINT ||
-	       op->kind == OP_TASK;
+	return op->kind == OP_CREATE || op->kind == OP_OPEN || op->kind == OP_MINT;
 }
 
 void op_identify(const struct op *op, struct command_head *head, uint8_t request[OP_REQUEST_MAX])
@@ -97,8 +85,7 @@ bool op_sent(const struct op *op, const struct session_id *id, const struct comm
 
 bool op_may_be_large(enum op_kind kind)
 {
-	return kind == OP_PUT || (kinds[kind].type != 0 && kinds[kind].text != NO_TEXT &&
-	                          kind != OP_STEP); /* its text is a message, which is short */
+	return kind == OP_PUT || kind == OP_SET || kind == OP_APPEND;
 }
 
 static const uint8_t *large_text(const struct op *op)
@@ -158,16 +145,21 @@ void op_encode(struct buf *b, const struct command_head *head, const struct op *
 	                                    .info_len = 2,
 	                                    .owner = op->numbers[0],
 	                                    .ttl_ms = op->numbers[1]};
-	const struct command_key key = {.bytes = (const uint8_t *)"v", .len = 1};
+	const struct command_key key = {.bytes = (const uint8_t *)"v",
+	                                .len = 1,
+	                                .checked = op->kind == OP_SET && op->numbers[0] != 0,
+	                                .expected = op->numbers[0]};
 
 	assert(!op_reads(op->kind));
 	switch (op->kind) {
 	case OP_PUT:
+	case OP_SET:
 		command_put(b, head, id, &key, (const uint8_t *)&op->id,
 		            op->large ? 0 : sizeof op->id);
 		break;
 	case OP_CREATE:
 	case OP_OPEN:
+	case OP_MINT:
 		command_create(b, head, id, &attrs);
 		break;
 	case OP_CLAIM:
@@ -175,6 +167,7 @@ void op_encode(struct buf *b, const struct command_head *head, const struct op *
 		break;
 	case OP_DELETE:
 	case OP_END:
+	case OP_DROP:
 		command_delete(b, head, id);
 		break;
 	default:

@@ -25,23 +25,12 @@ enum op_kind {
 	OP_APPEND,
 	OP_TRIM,
 	OP_REPLAY,
-	OP_ASK,
-	OP_ANSWER,
-	OP_DISMISS,
-	OP_QUESTION, /* what became of it */
 
-	OP_MINT, /* a handle */
+	OP_MINT, /* create a session that serves as a compare-and-set register */
 	OP_SET,
 	OP_SHOW,
 	OP_DROP,
 
-	OP_TASK,
-	OP_STEP,
-	OP_FINISH,
-	OP_CANCEL,
-	OP_TAKE,
-	OP_POLL,
-	OP_FORGET,
 	OP_KINDS
 };
 

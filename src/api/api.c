@@ -55,7 +55,7 @@ static const struct api_entry entries[] = {
     {"erlmcp_recovery", "summary", 0, "",
      "{ok, {Cluster, Index, Sessions, Digest, Members}} as this node has them, unconfirmed.",
      api_summary},
-    {"erlmcp_recovery", "contents", 2, "sessions | handles | tasks, After",
+    {"erlmcp_recovery", "contents", 2, "sessions, After",
      "{ok, [{Id, Digest}]}: what this node has behind the id After, or from the first.",
      api_contents_here},
     {"erlmcp_recovery", "give_up", 1, "Cluster",
@@ -216,60 +216,6 @@ static const struct api_entry entries[] = {
      "ok: the events of the stream up to Number go.", api_session_trim},
     {"erlmcp_session", "close", 2, "Id, Stream", "ok: the stream goes with its events.",
      api_session_close},
-    {"erlmcp_session", "ask", 3, "Id, Stream, Question",
-     "{ok, QuestionId}: the server asks the client.", api_session_ask},
-    {"erlmcp_session", "ask", 4, "Id, Stream, Question, Options",
-     "As ask/3. Options: token (the asker's own), sequence, request_id, epoch, principal.",
-     api_session_ask},
-    {"erlmcp_session", "answer", 3, "Id, QuestionId, Answer",
-     "ok: the client answers, at any node; once.", api_session_answer},
-    {"erlmcp_session", "answer", 4, "Id, QuestionId, Answer, Options",
-     "As answer/3. Options: sequence, request_id, epoch, principal.", api_session_answer},
-    {"erlmcp_session", "dismiss", 2, "Id, QuestionId", "ok: the question goes.",
-     api_session_dismiss},
-    {"erlmcp_session", "pending", 1, "Id", "{ok, [Question]}: maps, answered or not.",
-     api_session_pending},
-    {"erlmcp_handle", "mint", 1, "Value", "{ok, Id}: a new handle for Value.", api_handle_mint},
-    {"erlmcp_handle", "mint", 2, "Value, Options",
-     "As mint/1. Options: ttl_ms, principal, request_id.", api_handle_mint},
-    {"erlmcp_handle", "get", 1, "Id", "{ok, Handle}: a map with its value.", api_handle_get},
-    {"erlmcp_handle", "get", 2, "Id, Options",
-     "As get/1. Options: principal, who must be the one that it was minted for.", api_handle_get},
-    {"erlmcp_handle", "put", 2, "Id, Value", "{ok, Revision}: the handle stands for Value.",
-     api_handle_put},
-    {"erlmcp_handle", "put", 3, "Id, Value, Options",
-     "As put/2. Options: expected (its revision), principal, sequence, request_id.",
-     api_handle_put},
-    {"erlmcp_handle", "drop", 1, "Id", "ok: the handle goes.", api_handle_drop},
-    {"erlmcp_handle", "drop", 2, "Id, Options",
-     "As drop/1. Options: principal, sequence, request_id.", api_handle_drop},
-    {"erlmcp_task", "create", 2, "Name, Arguments",
-     "{ok, Id, Epoch}: a task that this node works on; it fails when this node is lost.",
-     api_task_create},
-    {"erlmcp_task", "create", 3, "Name, Arguments, Options",
-     "As create/2. Options: orphan (fail, or claim: another node may go on), ttl_ms, principal, "
-     "request_id.",
-     api_task_create},
-    {"erlmcp_task", "get", 1, "Id", "{ok, Task}: a map with its state.", api_task_get},
-    {"erlmcp_task", "get", 2, "Id, Options", "As get/1. Options: principal, whose it must be.",
-     api_task_get},
-    {"erlmcp_task", "update", 3, "Id, Epoch, Changes",
-     "ok. Changes: state (working, input_required, completed, failed, cancelled), message, result.",
-     api_task_update},
-    {"erlmcp_task", "cancel", 1, "Id", "ok: the task ends; once.", api_task_cancel},
-    {"erlmcp_task", "cancel", 2, "Id, Options",
-     "As cancel/1. Options: principal, sequence, request_id.", api_task_cancel},
-    {"erlmcp_task", "claim", 2, "Id, Epoch",
-     "{ok, NewEpoch}: this node goes on with the task; Epoch must be the present one.",
-     api_task_claim},
-    {"erlmcp_task", "delete", 1, "Id", "ok: the task is forgotten.", api_task_delete},
-    {"erlmcp_task", "list", 0, "",
-     "[{Id, State}]: all tasks; {error, {limit, Text}} when there are more than 10000.",
-     api_task_list},
-    {"erlmcp_task", "list", 1, "After",
-     "{ok, [{Id, State}], Next}: a page, as of erlmcp_session:list/1.", api_task_list},
-    {"erlmcp_task", "list", 2, "After, Count", "As list/1, Count of them, at most 10000.",
-     api_task_list},
 };
 
 const struct api_entry *api_at(size_t i)
@@ -324,12 +270,10 @@ static enum metric_operation session_operation(const char *function)
 		const char *function;
 		enum metric_operation operation;
 	} known[] = {
-	    {"create", OPERATION_CREATE},   {"get", OPERATION_GET},
-	    {"put", OPERATION_PUT},         {"delete", OPERATION_DELETE},
-	    {"append", OPERATION_STREAM},   {"replay", OPERATION_REPLAY},
-	    {"trim", OPERATION_STREAM},     {"close", OPERATION_STREAM},
-	    {"ask", OPERATION_PENDING},     {"answer", OPERATION_PENDING},
-	    {"dismiss", OPERATION_PENDING}, {"pending", OPERATION_PENDING},
+	    {"create", OPERATION_CREATE}, {"get", OPERATION_GET},
+	    {"put", OPERATION_PUT},       {"delete", OPERATION_DELETE},
+	    {"append", OPERATION_STREAM}, {"replay", OPERATION_REPLAY},
+	    {"trim", OPERATION_STREAM},   {"close", OPERATION_STREAM},
 	};
 
 	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
@@ -343,10 +287,6 @@ static enum metric_operation operation_of(const struct api_entry *entry)
 {
 	if (strcmp(entry->module, "erlmcp_session") == 0)
 		return session_operation(entry->function);
-	if (strcmp(entry->module, "erlmcp_handle") == 0)
-		return OPERATION_HANDLE;
-	if (strcmp(entry->module, "erlmcp_task") == 0)
-		return OPERATION_TASK;
 	return OPERATION_OTHER;
 }
 
@@ -409,11 +349,11 @@ static const struct {
 	enum metric_outcome outcome;
 } reasons[] = {
     {"not_found", OUTCOME_NOT_FOUND}, {"no_key", OUTCOME_NOT_FOUND},
-    {"no_stream", OUTCOME_NOT_FOUND}, {"no_question", OUTCOME_NOT_FOUND},
-    {"fenced", OUTCOME_FENCED},       {"no_leader", OUTCOME_FENCED},
-    {"unknown", OUTCOME_UNKNOWN},     {"timeout", OUTCOME_UNCONFIRMED},
-    {"busy", OUTCOME_BUSY},           {"invalid", OUTCOME_INVALID},
-    {"unsupported", OUTCOME_INVALID}, {"badarg", OUTCOME_INVALID},
+    {"no_stream", OUTCOME_NOT_FOUND}, {"fenced", OUTCOME_FENCED},
+    {"no_leader", OUTCOME_FENCED},    {"unknown", OUTCOME_UNKNOWN},
+    {"timeout", OUTCOME_UNCONFIRMED}, {"busy", OUTCOME_BUSY},
+    {"invalid", OUTCOME_INVALID},     {"unsupported", OUTCOME_INVALID},
+    {"badarg", OUTCOME_INVALID},
 };
 
 enum metric_outcome api_outcome(bool ok, const struct term *value)

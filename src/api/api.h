@@ -92,7 +92,7 @@ void api_badarg(struct api_call *call);
 /* {error, Reason}, the shape of refusals that a caller is expected to handle. */
 void api_error(struct api_call *call, const struct term *reason);
 
-/* Handlers, by file: api_erlang.c, api_members.c, api_session.c, api_streams.c, api_objects.c. */
+/* Handlers, by file: api_erlang.c, api_members.c, api_session.c, api_streams.c. */
 void api_node(struct api_host *host, struct api_call *call);
 void api_nodes(struct api_host *host, struct api_call *call);
 void api_nodes_of(struct api_host *host, struct api_call *call);
@@ -133,21 +133,6 @@ void api_session_append(struct api_host *host, struct api_call *call);
 void api_session_trim(struct api_host *host, struct api_call *call);
 void api_session_close(struct api_host *host, struct api_call *call);
 void api_session_replay(struct api_host *host, struct api_call *call);
-void api_session_ask(struct api_host *host, struct api_call *call);
-void api_session_answer(struct api_host *host, struct api_call *call);
-void api_session_dismiss(struct api_host *host, struct api_call *call);
-void api_session_pending(struct api_host *host, struct api_call *call);
-void api_handle_mint(struct api_host *host, struct api_call *call);
-void api_handle_get(struct api_host *host, struct api_call *call);
-void api_handle_put(struct api_host *host, struct api_call *call);
-void api_handle_drop(struct api_host *host, struct api_call *call);
-void api_task_create(struct api_host *host, struct api_call *call);
-void api_task_get(struct api_host *host, struct api_call *call);
-void api_task_update(struct api_host *host, struct api_call *call);
-void api_task_cancel(struct api_host *host, struct api_call *call);
-void api_task_claim(struct api_host *host, struct api_call *call);
-void api_task_delete(struct api_host *host, struct api_call *call);
-void api_task_list(struct api_host *host, struct api_call *call);
 
 void api_server_add(struct api_host *host, struct api_call *call);
 void api_server_delete(struct api_host *host, struct api_call *call);

@@ -51,11 +51,8 @@ static const struct {
     {"Stream", is_number, "a number of 0 or more"},
     {"Number", is_number, "a number of 0 or more"},
     {"Count", is_number, "a number of 0 or more"},
-    {"Epoch", is_number, "a number of 0 or more"},
-    {"QuestionId", is_number, "a number of 0 or more"},
     {"SinceMs", is_number, "a number of 0 or more"},
     {"Options", is_map, "a map"},
-    {"Changes", is_map, "a map"},
     {"Node", is_atom, "an atom: 'name@host'"},
 };
 

@@ -1,4 +1,4 @@
-/* Lists that may be long, a page at a time: sessions and tasks in the order of their ids.
+/* Lists that may be long, a page at a time: sessions in the order of their ids.
  *
  * list() is all of them as long as they fit one page, and an error that names the other way when
  * they do not. list(After), list(After, Count): {ok, Page, Next}, where Next is the After of the
@@ -8,7 +8,6 @@
 
 #include "api/api_state.h"
 #include "api/host.h"
-#include "store/objects.h"
 
 enum {
 	PAGE_ITEMS = 1000,      /* of list(After): 50 KiB as text */
@@ -39,16 +38,6 @@ static void on_session(void *arg, const struct session_view *session)
 	add(list, &session->id, state_id_term(list->arena, &session->id));
 }
 
-static void on_task(void *arg, const struct task_view *task)
-{
-	struct listed *list = arg;
-	struct arena *a = list->arena;
-
-	add(list, &task->id,
-	    term_tuple2(a, state_id_term(a, &task->id),
-	                term_atom(a, task_state_text(task->state))));
-}
-
 /* {error, {limit, Text}} */
 static const struct term *too_long(struct arena *a, size_t all)
 {
@@ -72,7 +61,7 @@ static const struct term *page_of(const struct listed *list, bool more)
 	return term_tuple(a, parts, sizeof parts / sizeof parts[0]);
 }
 
-static const struct term *query(struct api_call *call, const struct store *store, bool tasks)
+static const struct term *query_sessions(struct api_call *call, const struct store *store)
 {
 	const struct session_id id = call->write.id;
 	const struct session_id *after = call->numbers[FROM_FIRST] ? NULL : &id;
@@ -82,7 +71,7 @@ static const struct term *query(struct api_call *call, const struct store *store
 	size_t all;
 
 	store_usage(store, &usage);
-	all = tasks ? usage.tasks : usage.sessions;
+	all = usage.sessions;
 	if (call->entry->arity == 0 && all > PAGE_ITEMS_MAX)
 		return too_long(list.arena, all);
 	if (max > all)
@@ -90,22 +79,9 @@ static const struct term *query(struct api_call *call, const struct store *store
 	list.items = arena_alloc(list.arena, (max + 1) * sizeof(const struct term *));
 	if (list.items == NULL)
 		return NULL;
-	if (tasks)
-		(void)store_task_page(store, after, max, on_task, &list);
-	else
-		(void)store_page(store, after, max, on_session, &list);
+	(void)store_page(store, after, max, on_session, &list);
 	return call->entry->arity == 0 ? term_list(list.arena, list.items, list.n)
 	                               : page_of(&list, list.n == max);
-}
-
-static const struct term *query_sessions(struct api_call *call, const struct store *store)
-{
-	return query(call, store, false);
-}
-
-static const struct term *query_tasks(struct api_call *call, const struct store *store)
-{
-	return query(call, store, true);
 }
 
 /* After: an id, or the atom first; Count: 1 to PAGE_ITEMS_MAX. */
@@ -130,11 +106,4 @@ void api_session_list(struct api_host *host, struct api_call *call)
 	(void)host;
 	if (take_page(call))
 		state_query(call, query_sessions);
-}
-
-void api_task_list(struct api_host *host, struct api_call *call)
-{
-	(void)host;
-	if (take_page(call))
-		state_query(call, query_tasks);
 }

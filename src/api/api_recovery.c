@@ -58,7 +58,7 @@ void api_summary(struct api_host *host, struct api_call *call)
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_tuple(a, parts, 5)));
 }
 
-/* Things of one kind being listed. */
+/* One page of session digests. */
 struct page {
 	struct arena *arena;
 	const struct term *items[PAGE_MAX];
@@ -76,17 +76,6 @@ static void add_item(void *arg, const struct session_id *id, uint64_t content)
 	                               hex(p->arena, content));
 }
 
-static bool take_kind(const struct term *t, enum content_kind *ret)
-{
-	for (unsigned i = 0; i < CONTENT_KINDS; i++) {
-		if (!term_is_atom(t, content_kind_text((enum content_kind)i)))
-			continue;
-		*ret = (enum content_kind)i;
-		return true;
-	}
-	return false;
-}
-
 void api_contents_here(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
@@ -94,14 +83,13 @@ void api_contents_here(struct api_host *host, struct api_call *call)
 	const bool first = term_is_atom(call->args[1], "first");
 	struct page *p = arena_alloc(a, sizeof *p);
 	char text[SESSION_ID_TEXT];
-	enum content_kind kind;
 	size_t len;
 
 	if (p == NULL) {
 		api_raise(call, NULL);
 		return;
 	}
-	if (!take_kind(call->args[0], &kind) ||
+	if (!term_is_atom(call->args[0], "sessions") ||
 	    (!first && (term_text(call->args[1], text, sizeof text, &len) != ST_OK ||
 	                session_id_parse(text, len, &after) != ST_OK))) {
 		api_badarg(call);
@@ -109,8 +97,7 @@ void api_contents_here(struct api_host *host, struct api_call *call)
 	}
 	p->arena = a;
 	p->n = 0;
-	(void)content_page(core_store(host->core), kind, first ? NULL : &after, PAGE_MAX, add_item,
-	                   p);
+	(void)content_page(core_store(host->core), first ? NULL : &after, PAGE_MAX, add_item, p);
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_list(a, p->items, p->n)));
 }
 

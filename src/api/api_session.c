@@ -1,5 +1,5 @@
 /* erlmcp_session: the replicated sessions and their keys, for operators and Erlang nodes. Their
- * streams and questions are in api_streams.c. */
+ * streams are in api_streams.c. */
 #include <string.h>
 
 #include "api/api_state.h"

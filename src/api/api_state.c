@@ -37,11 +37,9 @@ void state_refuse_status(struct api_call *call, enum status st)
 
 /* Results with a name of their own: {error, Name}. */
 static const char *const result_names[RESULT_COUNT] = {
-    [RESULT_NOT_FOUND] = "not_found", [RESULT_EXISTS] = "exists",
-    [RESULT_NO_KEY] = "no_key",       [RESULT_PRINCIPAL] = "foreign",
-    [RESULT_NO_STREAM] = "no_stream", [RESULT_NO_QUESTION] = "no_question",
-    [RESULT_ANSWERED] = "answered",   [RESULT_FINISHED] = "finished",
-    [RESULT_REUSED] = "reused",       [RESULT_TOO_OLD] = "too_old",
+    [RESULT_NOT_FOUND] = "not_found", [RESULT_EXISTS] = "exists",       [RESULT_NO_KEY] = "no_key",
+    [RESULT_PRINCIPAL] = "foreign",   [RESULT_NO_STREAM] = "no_stream", [RESULT_REUSED] = "reused",
+    [RESULT_TOO_OLD] = "too_old",
 };
 
 /* The others by what they have in common: {error, {Name, Text}}. */

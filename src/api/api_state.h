@@ -1,4 +1,4 @@
-/* What the handlers of sessions, handles and tasks share: arguments in, commands and queries
+/* What the session handlers share: arguments in, commands and queries
  * through the core, answers and refusals out.
  *
  * Options are a map, every key optional. Names and keys are text (atom, binary or string) and

@@ -1,10 +1,10 @@
-/* erlmcp_session: the event streams of a session, and the server's questions to its client. */
+/* erlmcp_session: the event streams of a session. */
 #include "api/api_state.h"
 #include "api/host.h"
 #include "store/limits.h"
 #include "store/objects.h"
 
-/* Id, then a number (a stream, a question), then options at this place. */
+/* Parse the session ID, the stream number and the options at index options_at. */
 static bool take_part(struct api_call *call, unsigned options_at, const struct term **ret_options,
                       uint64_t *ret_number)
 {
@@ -44,40 +44,6 @@ void api_session_close(struct api_host *host, struct api_call *call)
 
 	if (take_part(call, 2, &options, &stream))
 		state_close(host->state, state_begin(call, NULL), stream);
-}
-
-void api_session_ask(struct api_host *host, struct api_call *call)
-{
-	struct bytes_view token = {NULL, 0};
-	const struct term *options;
-	struct bytes_view question;
-	uint64_t stream;
-
-	if (take_part(call, 3, &options, &stream) &&
-	    state_value(call, call->args[2], RESULT_QUESTION_LIMIT, &question) &&
-	    state_take_value(call, options, "token", RESULT_QUESTION_LIMIT, &token))
-		state_ask(host->state, state_begin(call, state_wrote_detail), stream, question,
-		          token);
-}
-
-void api_session_answer(struct api_host *host, struct api_call *call)
-{
-	const struct term *options;
-	struct bytes_view answer;
-	uint64_t question;
-
-	if (take_part(call, 3, &options, &question) &&
-	    state_value(call, call->args[2], RESULT_QUESTION_LIMIT, &answer))
-		state_answer(host->state, state_begin(call, NULL), question, answer);
-}
-
-void api_session_dismiss(struct api_host *host, struct api_call *call)
-{
-	const struct term *options;
-	uint64_t question;
-
-	if (take_part(call, 2, &options, &question))
-		state_dismiss(host->state, state_begin(call, NULL), question);
 }
 
 /* --- Reading --------------------------------------------------------------------------- */
@@ -132,47 +98,4 @@ void api_session_replay(struct api_host *host, struct api_call *call)
 	if (state_take_id(call, 0) && state_number(call, call->args[1], &call->numbers[0]) &&
 	    state_number(call, call->args[2], &call->numbers[1]))
 		state_query(call, query_replay);
-}
-
-static const struct term *question_term(struct arena *a, const struct question_view *q)
-{
-	const struct bytes_view question = {q->question, q->question_len};
-	const struct bytes_view token = {q->token, q->token_len};
-	const struct bytes_view answer = {q->answer, q->answer_len};
-	struct state_map m = {.arena = a};
-
-	state_field(&m, "id", state_number_term(a, q->id));
-	state_field(&m, "stream", state_number_term(a, q->stream));
-	state_field(&m, "question", state_value_term(a, &question));
-	state_field(&m, "token", state_value_term(a, &token));
-	state_field(&m, "answered", term_bool(a, q->answered));
-	state_field(&m, "answer", state_value_term(a, &answer));
-	return state_map(&m);
-}
-
-static const struct term *query_pending(struct api_call *call, const struct store *store)
-{
-	const struct session_id id = call->write.id;
-	const struct term *items[PENDING_MAX];
-	struct arena *a = &call->arena;
-	const struct pending *pending;
-	struct session_view session;
-	struct question_view q;
-	size_t n = 0;
-
-	if (store_get(store, &id, &session) != ST_OK)
-		return state_error(a, "not_found");
-	pending = store_pending(store, &id);
-	for (; pending != NULL && n < PENDING_MAX && n < pending_count(pending); n++) {
-		pending_at(pending, n, &q);
-		items[n] = question_term(a, &q);
-	}
-	return state_ok(a, term_list(a, items, n));
-}
-
-void api_session_pending(struct api_host *host, struct api_call *call)
-{
-	(void)host;
-	if (state_take_id(call, 0))
-		state_query(call, query_pending);
 }

@@ -120,7 +120,7 @@ static const struct term *buckets(struct arena *a, const struct audit_round *r)
 
 static const struct term *keys(struct arena *a, const struct audit_round *r)
 {
-	static const char *const kinds[] = {"session", "handle", "task", "upload"};
+	static const char *const kinds[] = {"session", "upload"};
 	const struct term *items[AUDIT_KEYS_MAX];
 
 	for (size_t i = 0; i < r->n_keys; i++) {

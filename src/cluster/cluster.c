@@ -27,6 +27,7 @@
 #include "cluster/slow_disk.h"
 #include "cluster/stalled_disk.h"
 #include "cluster/view.h"
+#include "cluster/wire.h"
 
 /* --- Making and freeing -------------------------------------------------------------- */
 
@@ -281,7 +282,9 @@ static void take_message(struct cluster *c, struct member *m, const struct clust
 		st = take_body(c, m, &in);
 	if (st == ST_UNSUPPORTED)
 		alarm_raise(c, m, ALARM_MALFORMED,
-		            "%.60s speaks a newer protocol; update this node", m->name);
+		            "ignoring %.60s: it uses cluster protocol version %u, but this node "
+		            "requires version %d; run the same release on all nodes",
+		            m->name, (unsigned)ev->bytes[0], WIRE_VERSION);
 	else if (st != ST_OK)
 		alarm_raise(c, m, ALARM_MALFORMED, "%.60s sent %zu bytes that make no sense",
 		            m->name, ev->len);

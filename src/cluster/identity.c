@@ -1,9 +1,6 @@
-/* The file: "ERLMCPID" (8 bytes), u32 format version, u32 length of the body, the body, u64
- * FNV-1a of everything before it. The body: u8 state, u8 logged (since version 2), u64
- * cluster_id, u64 raft_id, u64 boot, u32 promise_max_ms, u8 n, then n times {text16 name,
- * u64 raft_id, u64 boot, u64 founder_id (since version 3)}; then, since version 4, u64 parent_id,
- * u64 parent_index; then, since version 5, u8 regrowing. It is written as the earliest version that
- * can say it, so that an earlier release reads it.
+/* Identity file format: "ERLMCPID", u32 format version, u32 body length, the body, and a u64 FNV-1a
+ * checksum of all preceding bytes. doc/protocol/cluster-messages.md describes the body. The version
+ * also covers the rest of the data directory: a node refuses to start with any other version.
  *
  * The checksum finds rot and cut-short writes; it is no defence against people. */
 #include "cluster/identity.h"
@@ -14,11 +11,7 @@
 #include "base/cursor.h"
 
 enum {
-	FORMAT_VERSION = 5,
-	VERSION_LOGGED = 2,   /* the first with `logged` */
-	VERSION_FOUNDERS = 3, /* the first with `founder_id` */
-	VERSION_PARENT = 4,   /* the first with `parent_id` and `parent_index` */
-	VERSION_REGROWING = 5,
+	FORMAT_VERSION = 6,
 	MAGIC_LEN = 8,
 	HEAD_LEN = MAGIC_LEN + 4 + 4,
 	SUM_LEN = 8,
@@ -51,22 +44,13 @@ static uint64_t checksum(const uint8_t *bytes, size_t len)
 	return hash;
 }
 
-static uint32_t version_of(const struct identity *id)
-{
-	if (id->regrowing)
-		return VERSION_REGROWING;
-	return id->parent_id != 0 ? VERSION_PARENT : VERSION_FOUNDERS;
-}
-
 static size_t body_len(const struct identity *id)
 {
 	size_t len = 1 + 1 + 8 + 8 + 8 + 4 + 1;
 
 	for (size_t i = 0; i < id->n_members; i++)
 		len += 2 + strlen(id->members[i].name) + 8 + 8 + 8;
-	if (version_of(id) >= VERSION_PARENT)
-		len += 8 + 8;
-	return version_of(id) >= VERSION_REGROWING ? len + 1 : len;
+	return len + 8 + 8 + 1;
 }
 
 void identity_encode(const struct identity *id, struct buf *b)
@@ -75,7 +59,7 @@ void identity_encode(const struct identity *id, struct buf *b)
 
 	assert(id->raft_id != 0 && id->n_members <= MEMBERS_MAX);
 	buf_bytes(b, magic, MAGIC_LEN);
-	buf_u32(b, version_of(id));
+	buf_u32(b, FORMAT_VERSION);
 	buf_u32(b, (uint32_t)body_len(id));
 	buf_u8(b, (uint8_t)id->state);
 	buf_u8(b, id->logged ? 1 : 0);
@@ -90,12 +74,9 @@ void identity_encode(const struct identity *id, struct buf *b)
 		buf_u64(b, id->members[i].boot);
 		buf_u64(b, id->members[i].founder_id);
 	}
-	if (version_of(id) >= VERSION_PARENT) {
-		buf_u64(b, id->parent_id);
-		buf_u64(b, id->parent_index);
-	}
-	if (version_of(id) >= VERSION_REGROWING)
-		buf_u8(b, 1);
+	buf_u64(b, id->parent_id);
+	buf_u64(b, id->parent_index);
+	buf_u8(b, id->regrowing ? 1 : 0);
 	if (buf_status(b) == ST_OK)
 		buf_u64(b, checksum(b->base + start, b->len - start));
 }
@@ -110,7 +91,7 @@ static enum status fail(struct fault *fault, enum status st, size_t at, const ch
 
 /* The frame: magic, version, length and checksum. Leaves the body in *body. */
 static enum status open_frame(const uint8_t *bytes, size_t len, struct cursor *body,
-                              uint32_t *ret_version, struct fault *fault)
+                              struct fault *fault)
 {
 	struct cursor c = cursor_of(bytes, len);
 	struct cursor sum;
@@ -131,23 +112,25 @@ static enum status open_frame(const uint8_t *bytes, size_t len, struct cursor *b
 	if (cursor_u64(&sum, &expected) != ST_OK ||
 	    expected != checksum(bytes, HEAD_LEN + (size_t)size))
 		return fail(fault, ST_CORRUPT, HEAD_LEN + (size_t)size, "wrong checksum");
+	if (version < FORMAT_VERSION)
+		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		            "written by an older release with an incompatible state format");
 	*body = cursor_of(bytes + HEAD_LEN, size);
-	*ret_version = version;
 	return ST_OK;
 }
 
-static enum status read_member(struct cursor *c, uint32_t version, struct identity_member *ret)
+static enum status read_member(struct cursor *c, struct identity_member *ret)
 {
 	if (cursor_text16(c, ret->name, sizeof ret->name) != ST_OK || ret->name[0] == '\0' ||
 	    cursor_u64(c, &ret->raft_id) != ST_OK || ret->raft_id == 0 ||
 	    cursor_u64(c, &ret->boot) != ST_OK)
 		return ST_CORRUPT;
-	if (version >= VERSION_FOUNDERS && cursor_u64(c, &ret->founder_id) != ST_OK)
+	if (cursor_u64(c, &ret->founder_id) != ST_OK)
 		return ST_CORRUPT;
 	return ST_OK;
 }
 
-static enum status read_body(struct cursor *c, uint32_t version, struct identity *ret)
+static enum status read_body(struct cursor *c, struct identity *ret)
 {
 	uint8_t state;
 	uint8_t logged = 0;
@@ -155,7 +138,7 @@ static enum status read_body(struct cursor *c, uint32_t version, struct identity
 	uint8_t n;
 
 	if (cursor_u8(c, &state) != ST_OK || state > IDENTITY_ADMITTED ||
-	    (version >= VERSION_LOGGED && cursor_u8(c, &logged) != ST_OK) || logged > 1 ||
+	    cursor_u8(c, &logged) != ST_OK || logged > 1 ||
 	    cursor_u64(c, &ret->cluster_id) != ST_OK || cursor_u64(c, &ret->raft_id) != ST_OK ||
 	    cursor_u64(c, &ret->boot) != ST_OK || cursor_u32(c, &ret->promise_max_ms) != ST_OK ||
 	    cursor_u8(c, &n) != ST_OK || n > MEMBERS_MAX)
@@ -166,16 +149,12 @@ static enum status read_body(struct cursor *c, uint32_t version, struct identity
 	for (size_t i = 0; i < n; i++) {
 		struct identity_member *m = &ret->members[i];
 
-		if (read_member(c, version, m) != ST_OK)
+		if (read_member(c, m) != ST_OK)
 			return ST_CORRUPT;
-		/* Before the first entry nobody was replaced; later, who was is not known. */
-		if (version == VERSION_LOGGED && ret->state == IDENTITY_FOUNDER && !ret->logged)
-			m->founder_id = m->raft_id;
 	}
-	if (version >= VERSION_PARENT &&
-	    (cursor_u64(c, &ret->parent_id) != ST_OK || cursor_u64(c, &ret->parent_index) != ST_OK))
+	if (cursor_u64(c, &ret->parent_id) != ST_OK || cursor_u64(c, &ret->parent_index) != ST_OK)
 		return ST_CORRUPT;
-	if (version >= VERSION_REGROWING && (cursor_u8(c, &regrowing) != ST_OK || regrowing > 1))
+	if (cursor_u8(c, &regrowing) != ST_OK || regrowing > 1)
 		return ST_CORRUPT;
 	ret->regrowing = regrowing == 1;
 	return c->left == 0 ? ST_OK : ST_CORRUPT;
@@ -186,14 +165,13 @@ enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *r
 {
 	struct identity id;
 	struct cursor body;
-	uint32_t version;
 	enum status st;
 
 	memset(&id, 0, sizeof id);
-	st = open_frame(bytes, len, &body, &version, fault);
+	st = open_frame(bytes, len, &body, fault);
 	if (st != ST_OK)
 		return st;
-	if (read_body(&body, version, &id) != ST_OK)
+	if (read_body(&body, &id) != ST_OK)
 		return fail(fault, ST_CORRUPT, len - SUM_LEN - body.left, "impossible value");
 	if (id.raft_id == 0 || (id.state == IDENTITY_EMPTY) != (id.cluster_id == 0) ||
 	    (id.state == IDENTITY_EMPTY && id.logged))

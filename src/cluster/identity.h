@@ -48,7 +48,7 @@ bool identity_related(uint64_t cluster_id, uint64_t other_id);
 void identity_encode(const struct identity *id, struct buf *b);
 
 /* Read the file form. ST_CORRUPT (checksum, cut short, impossible values) or ST_UNSUPPORTED
- * (a newer format version). */
+ * (another format version). */
 CHECKED enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *ret,
                                     struct fault *fault);
 

@@ -170,7 +170,7 @@ enum status wire_get_head(struct cursor *c, struct wire_head *ret)
 	if (cursor_u8(c, &version) != ST_OK)
 		return ST_MALFORMED;
 	if (version != WIRE_VERSION)
-		return version > WIRE_VERSION ? ST_UNSUPPORTED : ST_MALFORMED;
+		return version != 0 ? ST_UNSUPPORTED : ST_MALFORMED;
 	if (get_below(c, WIRE_ENDED + 1, &type) != ST_OK || type == 0 ||
 	    get_below(c, IDENTITY_ADMITTED + 1, &identity) != ST_OK ||
 	    cursor_u64(c, &head.cluster_id) != ST_OK || cursor_u64(c, &head.raft_id) != ST_OK ||

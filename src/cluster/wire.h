@@ -18,7 +18,7 @@
 #include "cluster/limits.h"
 #include "cluster/raft_view.h"
 
-enum { WIRE_VERSION = 1 };
+enum { WIRE_VERSION = 2 };
 
 /* A row nobody has reported yet. */
 #define WIRE_AGE_UNKNOWN UINT32_MAX
@@ -153,7 +153,7 @@ void wire_put_petition(struct buf *b, const struct wire_petition *petition);
 void wire_put_ends(struct buf *b, const struct wire_ends *ends);
 void wire_put_ended(struct buf *b, const struct wire_ended *ended);
 
-/* Each returns ST_OK or ST_MALFORMED; the head also ST_UNSUPPORTED (a newer format). Bodies
+/* Each returns ST_OK or ST_MALFORMED; the head also ST_UNSUPPORTED (another format). Bodies
  * must use up the cursor. */
 CHECKED enum status wire_get_head(struct cursor *c, struct wire_head *ret);
 CHECKED enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret);

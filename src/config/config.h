@@ -74,7 +74,6 @@ struct node_config {
 	int64_t scrub_interval_ms;         /* 0: never */
 	uint32_t state_version_max;        /* newest version of the state that this node takes */
 	int64_t hung_after_ms;             /* a loop that stands still for so long is not alive */
-	int64_t task_orphan_ms;            /* a silent owner has lost its tasks after so long */
 	int64_t session_bytes;             /* that one session may have; the leader's counts */
 	int64_t value_bytes;               /* of one text in the state; the leader's counts */
 	uint32_t principal_sessions;       /* that one principal may have; the leader's counts */

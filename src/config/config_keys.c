@@ -250,21 +250,16 @@ const struct config_key config_keys[] = {
 	  .min = 0, .max = DAY_MS, .initial = "60", .env = "ERLMCP_SCRUB_INTERVAL",
 	  .help = "Each member counts its whole state anew in this time, a little at a time, and so "
 	          "finds memory that changed by itself. 0: never." },
-	{ .name = "task_orphan_time", .type = CONFIG_DURATION, .offset = FIELD(task_orphan_ms),
-	  .min = 5000, .max = DAY_MS, .initial = "30", .env = "ERLMCP_TASK_ORPHAN_TIME",
-	  .help = "A node that works on a task and is silent for so long has lost it: the task fails, "
-	          "or another node may go on with it. A node that starts again has lost its tasks at "
-	          "once." },
 	{ .name = "session_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(session_bytes),
 	  .min = SESSION_BYTES_MIN, .max = SESSION_BYTES_MAX, .initial = "32M",
 	  .env = "ERLMCP_SESSION_BYTES_MAX",
-	  .help = "What one session may have in the replicated state, keys, events and questions "
+	  .help = "What one session may have in the replicated state, keys and events "
 	          "together. The default has room for twenty pictures of 1 MiB in Base64. The "
 	          "leader's value is that of the whole cluster: the same on all members." },
 	{ .name = "value_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(value_bytes),
 	  .min = TEXT_BYTES_MAX, .max = VALUE_BYTES_MAX, .initial = "16M",
 	  .env = "ERLMCP_VALUE_BYTES_MAX",
-	  .help = "Longest single value, event, question, answer, argument or result in the "
+	  .help = "Longest single value or event in the "
 	          "replicated state. The leader's value is that of the whole cluster: the same on "
 	          "all members." },
 	{ .name = "principal_sessions_max", .type = CONFIG_INT, .offset = FIELD(principal_sessions),

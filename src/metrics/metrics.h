@@ -21,7 +21,7 @@
 enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
 
 /* Operations in groups: a histogram each. OTHER is what no table names: 0. STREAM writes event
- * logs, REPLAY reads them; PENDING is all about questions that wait for an answer. */
+ * logs, REPLAY reads them. */
 #define METRIC_OPERATION_MAP(X) \
 	X(OTHER, "other")       \
 	X(CREATE, "create")     \
@@ -30,10 +30,7 @@ enum metric_endpoint { ENDPOINT_CLIENT, ENDPOINT_API, METRIC_ENDPOINTS };
 	X(DELETE, "delete")     \
 	X(SESSION, "session")   \
 	X(STREAM, "stream")     \
-	X(REPLAY, "replay")     \
-	X(PENDING, "pending")   \
-	X(HANDLE, "handle")     \
-	X(TASK, "task")
+	X(REPLAY, "replay")
 
 enum metric_operation {
 #define METRIC_OPERATION_ENUM(name, word) OPERATION_##name,

@@ -317,7 +317,7 @@ const struct metric metrics_table[] = {
 	      sync_transfers),
 
 	LABELLED(HISTOGRAM, WORK, "erlmcp_operation_seconds", "seconds", "endpoint operation",
-		 "From a request's arrival to its answer, at this node. Endpoints: client, api. stream writes event logs, replay reads them; pending: questions that wait for an answer.",
+		 "From a request's arrival to its answer, at this node. Endpoints: client, api. stream writes event logs, replay reads them.",
 		 put_operation_seconds),
 	LABELLED(COUNTER, WORK, "erlmcp_operations_total", "", "endpoint outcome",
 		 "Requests answered, by outcome. Of the api endpoint: by the reason of an {error, _}; failed: another reason, or an exception.",

@@ -141,7 +141,6 @@ static struct core_config core_config_of(const struct node_config *from, const s
 	    .request_timeout_us = (int64_t)from->request_timeout_ms * 1000,
 	    .audit_us = from->audit_interval_ms * 1000,
 	    .scrub_us = from->scrub_interval_ms * 1000,
-	    .orphan_us = from->task_orphan_ms * 1000,
 	    .limits = {.session_bytes = (uint64_t)from->session_bytes,
 	               .value_bytes = (uint64_t)from->value_bytes,
 	               .principal_sessions = from->principal_sessions},
@@ -204,6 +203,12 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		memset(id, 0, sizeof *id);
 		id->raft_id = node_random(NULL) | 1;
 		id->promise_max_ms = n->config->election_max_ms * 2;
+	} else if (st == ST_UNSUPPORTED) {
+		log_line(n->log, LOG_ERROR,
+		         "cannot use data directory %s: %s. Run the release that wrote it, or "
+		         "start with an empty data directory",
+		         n->config->data_dir, fault.what);
+		return false;
 	} else if (st != ST_OK) {
 		log_line(n->log, LOG_ERROR,
 		         "%s/identity: %s (%s). Restore it, or move the whole data "

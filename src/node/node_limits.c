@@ -21,10 +21,6 @@ static const struct {
     {"session_streams", STREAMS_MAX, RESULT_STREAMS_LIMIT},
     {"stream_events", EVENTS_MAX, RESULT_EVENTS_LIMIT},
     {"event_bytes", 0, RESULT_EVENT_LIMIT},
-    {"session_questions", PENDING_MAX, RESULT_QUESTIONS_LIMIT},
-    {"question_bytes", 0, RESULT_QUESTION_LIMIT},
-    {"handle_bytes", 0, RESULT_HANDLE_LIMIT},
-    {"task_bytes", 0, RESULT_TASK_LIMIT},
 };
 
 /* A list being filled. */
@@ -57,11 +53,7 @@ static void put_state(const struct node *n, struct limits *l)
 	    refused(n, RESULT_PRINCIPAL_SESSIONS_LIMIT));
 	put(l, "state_bytes", (double)store_bytes(store), (double)u.limits.bytes,
 	    refused(n, RESULT_STORE_LIMIT));
-	put(l, "handles", (double)u.handles, (double)u.limits.sessions, 0);
-	put(l, "tasks", (double)u.tasks, (double)u.limits.sessions, 0);
-	/* The answer does not tell which of the two it was. */
-	put(l, "handles_or_tasks", NAN, (double)u.limits.sessions,
-	    refused(n, RESULT_OBJECTS_LIMIT));
+	put(l, "uploads", (double)u.uploads, (double)OBJECTS_MAX, refused(n, RESULT_OBJECTS_LIMIT));
 	put(l, "session_bytes", NAN, (double)u.limits.session_bytes,
 	    refused(n, RESULT_SESSION_LIMIT));
 	for (size_t i = 0; i < sizeof single_limits / sizeof single_limits[0]; i++)

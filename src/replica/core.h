@@ -103,8 +103,6 @@ struct core_config {
 	int64_t request_timeout_us;
 	int64_t audit_us; /* the leader compares all members this often; 0: only when asked */
 	int64_t scrub_us; /* each node counts its whole state anew in this time; 0: never */
-	int64_t
-	    orphan_us; /* a task's silent owner is gone after so long; 0: HOUSEKEEPING_ORPHAN_US */
 	struct store_limits limits; /* of the state, while this node leads; 0: as they are */
 };
 
@@ -159,11 +157,11 @@ CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, voi
 /* Who watches objects of the store is told in each turn: store/watch.h. */
 struct watches *core_watches(struct core *c);
 
-/* A session or handle was used by a read: if it has a time to live, that begins anew. Written
+/* A session was used by a read: if it has a time to live, that begins anew. Written
  * down with others, not now. */
 void core_used(struct core *c, const struct session_id *id);
 
-/* This process among all that ever ran: the origin of its commands, the owner of its tasks. */
+/* This process among all that ever ran: the origin of its commands, the owner of its sessions. */
 uint64_t core_origin(const struct core *c);
 
 /* The same in members' heartbeats, and what is known here of another such process. */
@@ -225,7 +223,6 @@ bool core_may_serve(const struct core *c);
 bool core_agreed(const struct core *c);
 /* Whether, and why, clients' requests are refused now: not for a moment without a leader. */
 bool core_refuses(const struct core *c, enum status *ret_why);
-bool core_votes_muted(const struct core *c);
 
 /* Members of this node's own side, itself included, sorted by name. Returns how many. */
 size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap);

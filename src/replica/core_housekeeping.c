@@ -8,7 +8,7 @@
 #include "store/limits.h"
 #include "store/objects.h"
 
-enum { BACKGROUND_JOBS_A_TURN = HOUSEKEEPING_ORPHANS + 5 }; /* all that one sweep can find */
+enum { BACKGROUND_JOBS_A_TURN = BACKGROUND_JOBS }; /* all that one sweep can find */
 static_assert((int)HOUSEKEEPING_TIME_MS < (int)LOG_CLOCK_AHEAD_MS,
               "the time is written before it waits");
 
@@ -19,8 +19,6 @@ static struct housekeeping_view housekeeping_view(struct core *c, int64_t now_us
 	    .log_ms = core_log_ms(c),
 	    .raft = &c->view,
 	    .store = c->store,
-	    .origin = c->origin,
-	    .orphan_us = c->config.orphan_us > 0 ? c->config.orphan_us : HOUSEKEEPING_ORPHAN_US,
 	    .limits = c->config.limits,
 	};
 
@@ -129,10 +127,10 @@ static void tell_too_old(struct core *c, uint64_t raft_id, uint32_t takes)
 void core_take_present(struct core *c, uint64_t raft_id, const struct forward *f)
 {
 	struct cursor cursor = cursor_of(f->bytes, f->len);
-	struct presence p = {.origin = f->request};
+	struct presence p = {0};
 
 	/* What a later release says behind the version is not for this one. */
-	if (p.origin == 0 || cursor_u32(&cursor, &p.version) != ST_OK)
+	if (f->request == 0 || cursor_u32(&cursor, &p.version) != ST_OK)
 		return;
 	housekeeping_heard(&c->housekeeping, &c->view, raft_id, &p, c->ops.now_us(c->ops.arg));
 	if (p.version < store_version(c->store))

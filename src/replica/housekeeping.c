@@ -90,20 +90,8 @@ static void follow_term(struct housekeeping *h, uint64_t term, int64_t now_us)
 	h->term = term;
 	h->term_us = now_us;
 	h->n_processes = 0;
-	memset(h->suspects, 0, sizeof h->suspects);
 	h->n_due = 0;
-	h->n_orphans = 0;
 	h->sweep_us = 0;
-}
-
-static void forget_suspect(struct housekeeping *h, uint64_t origin)
-{
-	size_t i;
-
-	for (i = 0; i < HOUSEKEEPING_SUSPECTS; i++) {
-		if (h->suspects[i].origin == origin)
-			h->suspects[i].origin = 0;
-	}
 }
 
 void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, uint64_t raft_id,
@@ -125,7 +113,6 @@ void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, ui
 	}
 	process->presence = *p;
 	process->heard_us = now_us;
-	forget_suspect(h, p->origin);
 }
 
 static bool is_member(const struct raft_view *raft, uint64_t raft_id)
@@ -168,68 +155,6 @@ static bool all_told_since(struct housekeeping *h, const struct raft_view *raft,
 	return true;
 }
 
-/* --- Owners ---------------------------------------------------------------------------- */
-
-/* The record of an unknown owner, made if there is room; NULL: none. */
-static struct housekeeping_suspect *suspect_of(struct housekeeping *h, uint64_t origin,
-                                               int64_t now_us)
-{
-	struct housekeeping_suspect *place = NULL;
-	size_t i;
-
-	for (i = 0; i < HOUSEKEEPING_SUSPECTS; i++) {
-		struct housekeeping_suspect *s = &h->suspects[i];
-
-		if (s->origin == origin)
-			return s;
-		if (s->origin == 0 || now_us - s->seen_us > HOUSEKEEPING_FORGET_US)
-			place = s;
-	}
-	if (place != NULL)
-		*place = (struct housekeeping_suspect){.origin = origin, .since_us = now_us};
-	return place;
-}
-
-static bool owner_is_gone(struct housekeeping *h, const struct housekeeping_view *v, uint64_t owner)
-{
-	struct housekeeping_suspect *s;
-	size_t i;
-
-	/* Nobody owns it: it waits for somebody to claim it. */
-	if (owner == 0 || owner == v->origin)
-		return false;
-	for (i = 0; i < h->n_processes; i++) {
-		if (h->processes[i].presence.origin == owner)
-			return v->now_us - h->processes[i].heard_us >= v->orphan_us;
-	}
-	s = suspect_of(h, owner, v->now_us);
-	if (s == NULL)
-		return false;
-	s->seen_us = v->now_us;
-	/* It worked before it was suspected, so it would have told of itself since. */
-	return v->now_us - s->since_us >= v->orphan_us ||
-	       all_told_since(h, v->raft, s->since_us + HOUSEKEEPING_SETTLE_US);
-}
-
-struct task_search {
-	struct housekeeping *housekeeping;
-	const struct housekeeping_view *view;
-};
-
-static void on_task(void *arg, const struct task_view *task)
-{
-	struct task_search *search = arg;
-	struct housekeeping *h = search->housekeeping;
-
-	if (task->state == TASK_COMPLETED || task->state == TASK_FAILED ||
-	    task->state == TASK_CANCELLED || h->n_orphans == HOUSEKEEPING_ORPHANS)
-		return;
-	if (!owner_is_gone(h, search->view, task->owner))
-		return;
-	h->orphans[h->n_orphans++] = (struct housekeeping_orphan){
-	    .id = task->id, .epoch = task->epoch, .claimable = task->orphan == TASK_ORPHAN_CLAIM};
-}
-
 /* --- The leader's sweep ---------------------------------------------------------------- */
 
 /* How much of the log's time may be lost with this leader: never more than half of its term, so
@@ -245,8 +170,6 @@ static int64_t unwritten_max_ms(const struct housekeeping *h, const struct house
 
 static void sweep(struct housekeeping *h, const struct housekeeping_view *v)
 {
-	struct task_search search = {h, v};
-
 	drop_strangers(h, v->raft);
 	if (!h->under_way[BACKGROUND_JOB_EXPIRE])
 		h->n_due =
@@ -254,8 +177,6 @@ static void sweep(struct housekeeping *h, const struct housekeeping_view *v)
 		                  HOUSEKEEPING_STEPS, h->due, EXPIRE_MAX);
 	h->late = v->log_ms - store_time_ms(v->store) >= unwritten_max_ms(h, v) &&
 	          store_next_expiry(v->store) < INT64_MAX;
-	h->n_orphans = 0;
-	store_task_scan(v->store, &h->task_scan, HOUSEKEEPING_STEPS, on_task, &search);
 }
 
 /* The newest version that every member takes; 0: not known yet. */
@@ -328,8 +249,6 @@ static bool next_of_leader(struct housekeeping *h, const struct housekeeping_vie
 		*ret = BACKGROUND_JOB_LIMITS;
 	else if (h->n_due > 0 && !h->under_way[BACKGROUND_JOB_EXPIRE])
 		*ret = BACKGROUND_JOB_EXPIRE;
-	else if (h->n_orphans > 0)
-		*ret = BACKGROUND_JOB_ORPHAN;
 	else if (h->late && !h->under_way[BACKGROUND_JOB_TIME])
 		*ret = BACKGROUND_JOB_TIME;
 	else
@@ -353,21 +272,6 @@ bool housekeeping_next(struct housekeeping *h, const struct housekeeping_view *v
 
 /* --- Commands -------------------------------------------------------------------------- */
 
-/* The work of a lost owner fails, or is nobody's until another node claims it. */
-static void orphan_command(const struct housekeeping_orphan *o, const struct command_head *head,
-                           struct buf *b)
-{
-	static const char lost[] = "the node that worked on it is gone";
-	struct command_fields claim = {.numbers = {o->epoch, 0}};
-	struct command_fields fail = {.numbers = {o->epoch, TASK_FAILED}};
-
-	fail.texts[0] = (struct bytes_view){(const uint8_t *)lost, sizeof lost - 1};
-	if (o->claimable)
-		command_fields(b, head, COMMAND_TASK_CLAIM, &o->id, &claim);
-	else
-		command_fields(b, head, COMMAND_TASK_UPDATE, &o->id, &fail);
-}
-
 void housekeeping_command(struct housekeeping *h, enum background_job background_job,
                           const struct command_head *head, struct buf *b)
 {
@@ -383,10 +287,6 @@ void housekeeping_command(struct housekeeping *h, enum background_job background
 	case BACKGROUND_JOB_EXPIRE:
 		command_expire(b, head, h->due, h->n_due);
 		h->n_due = 0;
-		break;
-	case BACKGROUND_JOB_ORPHAN:
-		assert(h->n_orphans > 0);
-		orphan_command(&h->orphans[--h->n_orphans], head, b);
 		break;
 	case BACKGROUND_JOB_TIME:
 		command_touch(b, head, NULL, 0);

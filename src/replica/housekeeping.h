@@ -1,22 +1,16 @@
 /* What the node does to the state without being asked: uses of sessions are written down in
- * batches, and the leader proposes what time and the loss of nodes bring about.
+ * batches, and the leader proposes what the passage of time requires.
  *
- *   every node   gathers the sessions and handles that were read, and proposes one touch a second
- *   every node   tells the leader once a second which process it is, and which state version it
- *                knows
+ *   every node   gathers the sessions that were read, and proposes one touch a second
+ *   every node   tells the leader once a second which state version it supports
  *   the leader   proposes the state version of a new cluster, before anything else
  *                proposes what is to expire
  *                writes the log's time down when nothing else does
- *                proposes what becomes of tasks whose owner is gone
  *                proposes the newest state version that every member knows
  *                proposes the state's limits as its own settings say
  *
  * All of these are proposals: the command decides when it is applied, so a leader that is none any
  * more, or one that proposes twice, does no harm.
- *
- * An owner is a process, not a node: a node that starts again has forgotten its work. It is gone
- * when it kept silent for a set time, or, sooner, when all members have told which processes they
- * are and it is none of them.
  *
  * Pure bookkeeping: time and the state come as arguments, proposing is the caller's. */
 #ifndef REPLICA_HOUSEKEEPING_H
@@ -43,29 +37,21 @@ enum {
 	                          is written: no more of it is lost with the leader */
 	HOUSEKEEPING_TIME_MIN_MS = 1000, /* ... and not more often than that */
 	HOUSEKEEPING_GRACE_MS = 3000, /* expiry waits so long: a use may be in a batch under way */
-	HOUSEKEEPING_SETTLE_US = 2000000,  /* whoever worked before this has told of itself since */
-	HOUSEKEEPING_ORPHAN_US = 30000000, /* a silent owner is gone after so long: longer than most
-	                               partitions of a link, shorter than a client's patience */
-	HOUSEKEEPING_FORGET_US =
-	    600000000, /* an unknown owner without tasks is forgotten after so long */
+	HOUSEKEEPING_SETTLE_US = 2000000, /* a new cluster waits this long for versions */
 	HOUSEKEEPING_STEPS =
 	    8192, /* objects and sub-buckets looked at in one sweep: below a millisecond */
 	HOUSEKEEPING_SLOTS =
 	    8192, /* hash of the gathered uses: twice as many as one touch can tell */
-	HOUSEKEEPING_SUSPECTS = 64, /* unknown owners watched at a time; more wait */
-	HOUSEKEEPING_ORPHANS = 64,  /* decisions about tasks proposed in one sweep */
 };
 
 /* What a node says about itself. */
 struct presence {
-	uint64_t origin;  /* its process: random, the origin of its commands */
 	uint32_t version; /* newest state version that it knows */
 };
 
 enum background_job {
 	BACKGROUND_JOB_TOUCH,
 	BACKGROUND_JOB_EXPIRE,
-	BACKGROUND_JOB_ORPHAN,
 	BACKGROUND_JOB_UPGRADE,
 	BACKGROUND_JOB_LIMITS,
 	BACKGROUND_JOB_TIME,
@@ -77,20 +63,6 @@ struct housekeeping_process {
 	uint64_t raft_id; /* the member */
 	struct presence presence;
 	int64_t heard_us; /* when it last told */
-};
-
-/* An owner of tasks that is no known process. */
-struct housekeeping_suspect {
-	uint64_t origin;  /* 0: unused */
-	int64_t since_us; /* unknown since */
-	int64_t seen_us;  /* when a task of it was last met */
-};
-
-/* A task to be decided about. */
-struct housekeeping_orphan {
-	struct session_id id;
-	uint64_t epoch; /* under which its owner had it */
-	bool claimable; /* another node may go on with it */
 };
 
 struct housekeeping {
@@ -108,19 +80,14 @@ struct housekeeping {
 	int64_t sweep_us; /* when the next sweep is due */
 	struct housekeeping_process processes[MEMBERS_MAX]; /* the other members' */
 	size_t n_processes;                                 /* of them in use */
-	struct housekeeping_suspect suspects[HOUSEKEEPING_SUSPECTS];
-	struct expiry_scan expiry_scan; /* where the search for what expires is */
-	struct expiry_scan task_scan;   /* ... for tasks */
-	struct expiry due[EXPIRE_MAX];  /* to be proposed, */
-	size_t n_due;                   /* so many */
-	struct housekeeping_orphan
-	    orphans[HOUSEKEEPING_ORPHANS]; /* to be proposed, from the last one on */
-	size_t n_orphans;                  /* so many */
-	bool under_way[BACKGROUND_JOBS];   /* proposed and not decided yet; the caller
-	                             clears it */
-	bool late;                         /* the log's time is to be written down */
-	uint32_t upgrade;                  /* state version to be proposed */
-	struct store_limits limits;        /* to be proposed; 0: as they are */
+	struct expiry_scan expiry_scan;  /* where the search for what expires is */
+	struct expiry due[EXPIRE_MAX];   /* to be proposed, */
+	size_t n_due;                    /* so many */
+	bool under_way[BACKGROUND_JOBS]; /* proposed and not decided yet; the caller
+	                           clears it */
+	bool late;                       /* the log's time is to be written down */
+	uint32_t upgrade;                /* state version to be proposed */
+	struct store_limits limits;      /* to be proposed; 0: as they are */
 };
 
 /* The node as housekeeping sees it, at one moment. */
@@ -129,14 +96,12 @@ struct housekeeping_view {
 	int64_t log_ms; /* the log's time now, which stamps commands */
 	const struct raft_view *raft;
 	struct store *store;
-	uint64_t origin;            /* this process */
-	int64_t orphan_us;          /* a silent owner is gone after so long */
 	struct store_limits limits; /* as they are to be; 0: as they are */
 };
 
 void housekeeping_init(struct housekeeping *h);
 
-/* A session or handle was used without a command. False: too many, propose a touch first. */
+/* A session was used without a command. False: too many, propose a touch first. */
 bool housekeeping_use(struct housekeeping *h, const struct session_id *id, int64_t now_us);
 
 /* A member told of itself, this node being the leader that the term in raft is about. */

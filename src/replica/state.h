@@ -98,41 +98,6 @@ void state_append(struct state *s, struct state_call *c, uint64_t stream, uint64
 void state_trim(struct state *s, struct state_call *c, uint64_t stream, uint64_t last);
 void state_close(struct state *s, struct state_call *c, uint64_t stream);
 
-/* Questions to the client: the answer's detail is the question's id. */
-void state_ask(struct state *s, struct state_call *c, uint64_t stream, struct bytes_view question,
-               struct bytes_view token);
-void state_answer(struct state *s, struct state_call *c, uint64_t question,
-                  struct bytes_view answer);
-void state_dismiss(struct state *s, struct state_call *c, uint64_t question);
-
-/* Handles. expected: revision that it must have; 0: any. */
-void state_handle_create(struct state *s, struct state_call *c, uint64_t ttl_ms,
-                         struct bytes_view principal, struct bytes_view value);
-void state_handle_put(struct state *s, struct state_call *c, uint64_t expected,
-                      struct bytes_view value);
-void state_handle_delete(struct state *s, struct state_call *c);
-
-/* Tasks. This process is the owner of those that it creates and claims. */
-struct state_task {
-	enum task_orphan orphan; /* what happens when its owner is gone */
-	uint64_t ttl_ms;         /* 0: never expires */
-	struct bytes_view principal;
-	struct bytes_view name;
-	struct bytes_view arguments;
-};
-struct state_step {
-	uint64_t epoch; /* under which the owner works */
-	enum task_state state;
-	struct bytes_view message;
-	struct bytes_view result; /* of a task that ends */
-};
-void state_task_create(struct state *s, struct state_call *c, const struct state_task *task);
-void state_task_update(struct state *s, struct state_call *c, const struct state_step *step);
-void state_task_cancel(struct state *s, struct state_call *c);
-/* epoch: the present one. The answer has the new one. */
-void state_task_claim(struct state *s, struct state_call *c, uint64_t epoch);
-void state_task_delete(struct state *s, struct state_call *c);
-
 /* A part of a text of len bytes, for whoever sends large ones himself: all others may be up to
  * VALUE_BYTES_MAX long and go in parts by themselves. */
 void state_upload(struct state *s, struct state_call *c, size_t len, uint64_t part,

@@ -10,7 +10,7 @@
 #include "store/store.h"
 
 enum {
-	FORMAT_VERSION = 1,
+	FORMAT_VERSION = 2,
 	MAGIC_LEN = 8,
 	FRAME_LEN = MAGIC_LEN + 4 + 4, /* magic, version, length of the body */
 	SUM_LEN = 8,
@@ -147,6 +147,9 @@ static enum status open_frame(const uint8_t *bytes, size_t len, size_t *ret_len,
 		            "written by a newer release, in a format that this one does not know");
 	if (version == 0 || size > ARCHIVE_HEAD_MAX)
 		return fail(fault, ST_MALFORMED, MAGIC_LEN, "an impossible version or length");
+	if (version < FORMAT_VERSION)
+		return fail(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		            "written by an older release with an incompatible state format");
 	if (cursor_bytes(&c, size, &at) != ST_OK || cursor_u64(&c, &sum) != ST_OK)
 		return fail(fault, ST_MALFORMED, len, "the file is cut short within its head");
 	if (sum != chunk_checksum(bytes, FRAME_LEN + size))

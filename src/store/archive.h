@@ -51,7 +51,7 @@ void archive_put_manifest(struct buf *b, const struct manifest *m);
 CHECKED enum status archive_write(struct store *s, const struct archive_head *from, struct buf *b);
 
 /* Read a whole backup into s, which is new; everything is checked, down to the digest of the
- * whole state. ST_MALFORMED, ST_UNSUPPORTED (a newer format), ST_NOMEM: fault->at is the
+ * whole state. ST_MALFORMED, ST_UNSUPPORTED (another format), ST_NOMEM: fault->at is the
  * offset in the file, fault->what the rule. s is as before then. */
 CHECKED enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
                                     struct archive_head *ret, struct fault *fault);

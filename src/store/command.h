@@ -5,8 +5,8 @@
 #include <stdbool.h>
 
 #include "base/cursor.h"
+#include "store/limits.h"
 #include "store/store.h"
-#include "store/task.h"
 
 enum { COMMAND_VERSION = 1 };
 
@@ -26,23 +26,10 @@ enum command_type {
 	COMMAND_UPGRADE = 9, /* from here on all members understand a newer state version */
 	COMMAND_LIMITS = 10, /* how much the store may hold */
 
-	/* Of a session. Answered with the event's number; the question's id. */
-	COMMAND_APPEND = 16,  /* stream, keep | event */
-	COMMAND_TRIM = 17,    /* stream, number up to which events go */
-	COMMAND_CLOSE = 18,   /* stream: it goes */
-	COMMAND_ASK = 20,     /* stream | question, token */
-	COMMAND_ANSWER = 21,  /* question | answer */
-	COMMAND_DISMISS = 22, /* question: it goes, answered or not */
-
-	/* Of an object with an id of its own. */
-	COMMAND_HANDLE_CREATE = 24, /* time to live | principal, value */
-	COMMAND_HANDLE_PUT = 25,    /* expected revision, 0: any | value */
-	COMMAND_HANDLE_DELETE = 26,
-	COMMAND_TASK_CREATE = 32, /* owner, orphan, time to live | principal, name, arguments */
-	COMMAND_TASK_UPDATE = 33, /* epoch, state | message, result */
-	COMMAND_TASK_CANCEL = 34,
-	COMMAND_TASK_CLAIM = 35, /* epoch, owner: a new epoch */
-	COMMAND_TASK_DELETE = 36,
+	/* Event stream commands. An append returns the number of the new event. */
+	COMMAND_APPEND = 16, /* stream, keep | event */
+	COMMAND_TRIM = 17,   /* stream, number up to which events go */
+	COMMAND_CLOSE = 18,  /* stream: it goes */
 
 	/* Of a text that is too long for a command. Answered with the number of missing parts. */
 	COMMAND_UPLOAD = 40, /* length of all of it, number of the part from 0 | the part */
@@ -98,7 +85,7 @@ void command_upgrade(struct buf *b, const struct command_head *h, uint32_t versi
 void command_limits(struct buf *b, const struct command_head *h, const struct store_limits *l);
 
 /* Numbers and texts of a command, in the order of its type's comment. */
-enum { COMMAND_NUMBERS = 5, COMMAND_TEXTS = 3 };
+enum { COMMAND_NUMBERS = 5, COMMAND_TEXTS = 1 };
 struct command_fields {
 	uint64_t numbers[COMMAND_NUMBERS];
 	struct bytes_view texts[COMMAND_TEXTS];

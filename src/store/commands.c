@@ -62,6 +62,20 @@ static enum status do_create(struct store *s, const struct command *cmd,
 	return ST_OK;
 }
 
+/* A command without a principal guard comes from the server itself. Uploads have no principal:
+ * knowing the ID is sufficient. */
+bool command_permitted(struct object *o, const struct command *cmd)
+{
+	const struct command_head *h = &cmd->head;
+	struct session_attrs attrs;
+
+	if ((h->guards & GUARD_PRINCIPAL) == 0 || o->kind != OBJECT_SESSION)
+		return true;
+	session_attrs_of(session_of(o), &attrs);
+	return attrs.principal_len == h->principal_len &&
+	       memcmp(attrs.principal, h->principal, h->principal_len) == 0;
+}
+
 struct session *command_session(const struct store *s, const struct command *cmd,
                                 struct store_answer *answer)
 {
@@ -261,16 +275,13 @@ static enum status do_touch(struct store *s, const struct command *cmd, struct s
 
 		list_id(&list, &id);
 		o = store_object(s, &id);
-		if (o == NULL || (o->kind != OBJECT_SESSION && o->kind != OBJECT_HANDLE))
+		if (o == NULL || o->kind != OBJECT_SESSION)
 			continue;
 		answer->detail++;
 		if (object_ops_of(o->kind)->seen(o).active_ms >= cmd->head.now_ms)
 			continue;
 		store_change(s, o);
-		if (o->kind == OBJECT_SESSION)
-			session_used(session_of(o), cmd);
-		else
-			handle_touch(handle_of(o), cmd->head.now_ms);
+		session_used(session_of(o), cmd);
 		store_changed(s, o);
 	}
 	answer->revision = s->index;
@@ -375,17 +386,6 @@ static const command_cb deeds[COMMAND_TYPES] = {
     [COMMAND_APPEND] = do_append,
     [COMMAND_TRIM] = do_trim,
     [COMMAND_CLOSE] = do_close,
-    [COMMAND_ASK] = do_ask,
-    [COMMAND_ANSWER] = do_answer,
-    [COMMAND_DISMISS] = do_dismiss,
-    [COMMAND_HANDLE_CREATE] = do_handle_create,
-    [COMMAND_HANDLE_PUT] = do_handle_put,
-    [COMMAND_HANDLE_DELETE] = do_handle_delete,
-    [COMMAND_TASK_CREATE] = do_task_create,
-    [COMMAND_TASK_UPDATE] = do_task_update,
-    [COMMAND_TASK_CANCEL] = do_task_cancel,
-    [COMMAND_TASK_CLAIM] = do_task_claim,
-    [COMMAND_TASK_DELETE] = do_task_delete,
     [COMMAND_UPLOAD] = do_upload,
     [COMMAND_UPLOAD_DELETE] = do_upload_delete,
 };

@@ -33,35 +33,12 @@ CHECKED enum status do_upload(struct store *s, const struct command *cmd,
 CHECKED enum status do_upload_delete(struct store *s, const struct command *cmd,
                                      struct store_answer *answer);
 
-/* Streams and questions of a session: commands_parts.c. */
+/* Event stream commands, implemented in commands_parts.c. */
 CHECKED enum status do_append(struct store *s, const struct command *cmd,
                               struct store_answer *answer);
 CHECKED enum status do_trim(struct store *s, const struct command *cmd,
                             struct store_answer *answer);
 CHECKED enum status do_close(struct store *s, const struct command *cmd,
                              struct store_answer *answer);
-CHECKED enum status do_ask(struct store *s, const struct command *cmd, struct store_answer *answer);
-CHECKED enum status do_answer(struct store *s, const struct command *cmd,
-                              struct store_answer *answer);
-CHECKED enum status do_dismiss(struct store *s, const struct command *cmd,
-                               struct store_answer *answer);
-
-/* Handles and tasks: commands_objects.c. */
-CHECKED enum status do_handle_create(struct store *s, const struct command *cmd,
-                                     struct store_answer *answer);
-CHECKED enum status do_handle_put(struct store *s, const struct command *cmd,
-                                  struct store_answer *answer);
-CHECKED enum status do_handle_delete(struct store *s, const struct command *cmd,
-                                     struct store_answer *answer);
-CHECKED enum status do_task_create(struct store *s, const struct command *cmd,
-                                   struct store_answer *answer);
-CHECKED enum status do_task_update(struct store *s, const struct command *cmd,
-                                   struct store_answer *answer);
-CHECKED enum status do_task_cancel(struct store *s, const struct command *cmd,
-                                   struct store_answer *answer);
-CHECKED enum status do_task_claim(struct store *s, const struct command *cmd,
-                                  struct store_answer *answer);
-CHECKED enum status do_task_delete(struct store *s, const struct command *cmd,
-                                   struct store_answer *answer);
 
 #endif

@@ -6,18 +6,6 @@
 
 #include "store/objects.h"
 
-static const char *const kinds[CONTENT_KINDS] = {
-    [CONTENT_SESSIONS] = "sessions",
-    [CONTENT_HANDLES] = "handles",
-    [CONTENT_TASKS] = "tasks",
-};
-
-const char *content_kind_text(enum content_kind kind)
-{
-	assert(kind < CONTENT_KINDS);
-	return kinds[kind];
-}
-
 /* A page being visited. */
 struct visit {
 	const struct store *store;
@@ -37,13 +25,6 @@ static void add_bytes(uint64_t *sum, const uint8_t *bytes, size_t len)
 	if (len > 0)
 		*sum = XXH64(bytes, len, *sum);
 }
-
-static void add_view(uint64_t *sum, const struct bytes_view *v)
-{
-	add_bytes(sum, v->at, v->len);
-}
-
-/* --- Sessions -------------------------------------------------------------------------- */
 
 static void add_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len)
@@ -78,24 +59,6 @@ static void add_streams(uint64_t *sum, const struct streams *streams)
 	}
 }
 
-static void add_questions(uint64_t *sum, const struct pending *pending)
-{
-	struct question_view q;
-	size_t i;
-
-	if (pending == NULL)
-		return;
-	for (i = 0; i < pending_count(pending); i++) {
-		pending_at(pending, i, &q);
-		add_number(sum, q.stream);
-		add_bytes(sum, q.question, q.question_len);
-		add_bytes(sum, q.token, q.token_len);
-		add_number(sum, q.answered);
-		if (q.answered)
-			add_bytes(sum, q.answer, q.answer_len);
-	}
-}
-
 static void visit_session(void *arg, const struct session_view *session)
 {
 	const struct visit *v = arg;
@@ -111,48 +74,13 @@ static void visit_session(void *arg, const struct session_view *session)
 	st = store_keys(v->store, &session->id, add_key, &sum);
 	assert(st == ST_OK);
 	add_streams(&sum, store_streams(v->store, &session->id));
-	add_questions(&sum, store_pending(v->store, &session->id));
 	v->cb(v->arg, &session->id, sum);
 }
 
-/* --- Handles and tasks ----------------------------------------------------------------- */
-
-static void visit_handle(void *arg, const struct handle_view *handle)
-{
-	const struct visit *v = arg;
-	uint64_t sum = 0;
-
-	add_view(&sum, &handle->principal);
-	add_view(&sum, &handle->value);
-	add_number(&sum, (uint64_t)handle->ttl_ms);
-	v->cb(v->arg, &handle->id, sum);
-}
-
-static void visit_task(void *arg, const struct task_view *task)
-{
-	const struct visit *v = arg;
-	uint64_t sum = 0;
-
-	add_number(&sum, task->state);
-	add_number(&sum, task->orphan);
-	add_number(&sum, (uint64_t)task->ttl_ms);
-	add_view(&sum, &task->principal);
-	add_view(&sum, &task->name);
-	add_view(&sum, &task->arguments);
-	add_view(&sum, &task->message);
-	add_view(&sum, &task->result);
-	v->cb(v->arg, &task->id, sum);
-}
-
-size_t content_page(const struct store *s, enum content_kind kind, const struct session_id *after,
-                    size_t max, content_cb cb, void *arg)
+size_t content_page(const struct store *s, const struct session_id *after, size_t max,
+                    content_cb cb, void *arg)
 {
 	struct visit v = {s, cb, arg};
 
-	assert(kind < CONTENT_KINDS);
-	if (kind == CONTENT_SESSIONS)
-		return store_page(s, after, max, visit_session, &v);
-	if (kind == CONTENT_HANDLES)
-		return store_handle_page(s, after, max, visit_handle, &v);
-	return store_task_page(s, after, max, visit_task, &v);
+	return store_page(s, after, max, visit_session, &v);
 }

@@ -62,31 +62,6 @@ size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, 
 	return n;
 }
 
-void store_task_scan(const struct store *s, struct expiry_scan *scan, size_t steps,
-                     store_task_cb cb, void *arg)
-{
-	unsigned sub_buckets;
-	uint32_t i;
-
-	for (sub_buckets = 0; s->n[OBJECT_TASK] > 0 && sub_buckets < ALL_SUB_BUCKETS && steps > 0;
-	     sub_buckets++) {
-		const struct sub_bucket *sub_bucket = sub_bucket_at(s, scan->sub_bucket);
-		const size_t cost = 1 + sub_bucket->n;
-
-		for (i = 0; i < sub_bucket->n; i++) {
-			struct object *o = sub_bucket->items[i].object;
-			struct task_view view;
-
-			if (o->kind != OBJECT_TASK)
-				continue;
-			task_view(task_of(o), &view);
-			cb(arg, &view);
-		}
-		scan->sub_bucket = (scan->sub_bucket + 1) % ALL_SUB_BUCKETS;
-		steps -= cost < steps ? cost : steps;
-	}
-}
-
 int64_t store_next_expiry(const struct store *s)
 {
 	int64_t due_ms = INT64_MAX;

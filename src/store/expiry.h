@@ -22,11 +22,6 @@ struct expiry_scan {
 size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
                      struct expiry *list, size_t max);
 
-/* Show the tasks on the next sub-buckets, after looking at about `steps` objects and sub-buckets:
- * for who looks all of them through, bit by bit. */
-void store_task_scan(const struct store *s, struct expiry_scan *scan, size_t steps,
-                     store_task_cb cb, void *arg);
-
 /* Nothing expires before; INT64_MAX: nothing does. May be too early, never too late. */
 int64_t store_next_expiry(const struct store *s);
 

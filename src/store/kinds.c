@@ -8,14 +8,11 @@
 
 static const struct object_ops *const objects[OBJECT_KINDS] = {
     [OBJECT_SESSION] = &session_ops,
-    [OBJECT_HANDLE] = &handle_ops,
-    [OBJECT_TASK] = &task_ops,
     [OBJECT_UPLOAD] = &upload_ops,
 };
 
 static const struct part_ops *const parts[PART_KINDS] = {
     [PART_STREAMS] = &streams_ops,
-    [PART_PENDING] = &pending_ops,
     [PART_SEQUENCE] = &sequence_ops,
 };
 

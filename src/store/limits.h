@@ -34,12 +34,6 @@ enum {
 	STREAM_OVERHEAD = 64,    /* counted for each stream */
 	EVENTS_MAX = 1024,       /* kept of one stream: minutes of a broken connection */
 	EVENT_OVERHEAD = 32,     /* counted for each event, on top of its bytes */
-	PENDING_MAX = 64,        /* unanswered questions to one client */
-	PENDING_OVERHEAD = 64,   /* counted for each question, on top of its bytes */
-	TASK_NAME_MAX = 256,     /* the tool's name */
-	TASK_OVERHEAD = 192,     /* counted for each task, on top of its bytes */
-	TASK_END_BYTES = 64,     /* of how it ended: taken by a full store too */
-	HANDLE_OVERHEAD = 128,   /* counted for each handle, on top of its bytes */
 	STORE_RESULT_MAX = 64,   /* an encoded result, today at most 41 bytes */
 	COMMAND_MAX = 80 * 1024, /* the largest value with its key, ids and framing */
 	SESSIONS_MAX = 2 * 1024 * 1024,  /* twice what a cluster is measured with */
@@ -50,8 +44,7 @@ enum {
 	SESSION_PRINCIPAL_MAX = 256,     /* a name with its issuer, or a hash of them */
 	TOUCH_MAX = 4096,                /* sessions touched by one command: 64 KiB of ids */
 	EXPIRE_MAX = 2048,               /* sessions expired by one command: 64 KiB */
-	QUESTION_BITS = 12,              /* of a question's id: more than one entry can ask */
-	OBJECTS_MAX = 2 * 1024 * 1024,   /* handles, and tasks, each: as many as sessions */
+	OBJECTS_MAX = 2 * 1024 * 1024,   /* uploads in progress */
 	FENCE_BITS = 16,                 /* of an epoch: a command's place in its log entry, which
 	                                    counts its commands in so many bits */
 	MARKS_MAX = 8,                   /* indexes at which members can be compared: eight rounds

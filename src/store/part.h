@@ -1,9 +1,9 @@
 /* What the store asks of the things that it keeps beside the sessions' own fields and keys.
  *
  * Two shapes. A PART belongs to one session and is allocated with its first use (its event
- * streams, its pending requests): the session holds one pointer to all its parts, NULL as long as
- * there are none. An OBJECT stands in the buckets under a 16-byte id of its own (a session, a
- * handle, a task, an upload), and its struct begins with struct object.
+ * streams, its sequence numbers): the session holds one pointer to all its parts, NULL as long as
+ * there are none. An OBJECT stands in the buckets under a 16-byte id of its own (a session or
+ * an upload), and its struct begins with struct object.
  *
  * Both offer the same few things. digest is kept up to date by each change and read in constant
  * time; recount computes the same number anew from the content, so that memory which changed by
@@ -24,7 +24,7 @@
 #include "store/store.h"
 
 /* Parts of a session. Values are part of the formats: never renumber. */
-enum part_kind { PART_STREAMS, PART_PENDING, PART_SEQUENCE, PART_KINDS };
+enum part_kind { PART_STREAMS, PART_SEQUENCE, PART_KINDS };
 
 struct part_ops {
 	/* Counted against the session's limit and the store's limit: payload plus a fixed overhead
@@ -40,11 +40,10 @@ struct part_ops {
 };
 
 extern const struct part_ops streams_ops;  /* stream.c: all streams of a session */
-extern const struct part_ops pending_ops;  /* pending.c: its requests to the client */
 extern const struct part_ops sequence_ops; /* sequence.c: its numbered commands */
 
 /* Objects. Values are part of the formats: never renumber. */
-enum object_kind { OBJECT_SESSION, OBJECT_HANDLE, OBJECT_TASK, OBJECT_UPLOAD, OBJECT_KINDS };
+enum object_kind { OBJECT_SESSION, OBJECT_UPLOAD, OBJECT_KINDS };
 
 struct object {
 	struct session_id id; /* its place in the store */
@@ -76,8 +75,6 @@ struct object_ops {
 };
 
 extern const struct object_ops session_ops; /* session.c */
-extern const struct object_ops handle_ops;  /* handle.c */
-extern const struct object_ops task_ops;    /* task.c */
 extern const struct object_ops upload_ops;  /* upload.c */
 
 #endif

@@ -101,24 +101,16 @@ void store_usage(const struct store *s, struct store_usage *ret)
 {
 	ret->sessions = s->n[OBJECT_SESSION];
 	ret->session_bytes = s->kind_bytes[OBJECT_SESSION];
-	ret->handles = s->n[OBJECT_HANDLE];
-	ret->handle_bytes = s->kind_bytes[OBJECT_HANDLE];
-	ret->tasks = s->n[OBJECT_TASK];
-	ret->task_bytes = s->kind_bytes[OBJECT_TASK];
 	ret->uploads = s->n[OBJECT_UPLOAD];
 	ret->upload_bytes = s->kind_bytes[OBJECT_UPLOAD];
 	ret->limits = s->limits;
 }
 
-/* What is visited: objects of one kind, max at most. */
+/* A request to visit up to max sessions. */
 struct visit {
-	unsigned kind;
 	size_t max;
-	void (*cb)(struct visit *v, struct object *o);
 	void *arg;
 	store_session_cb session_cb;
-	store_handle_cb handle_cb;
-	store_task_cb task_cb;
 };
 
 static size_t sub_bucket_page(const struct sub_bucket *sub_bucket, uint32_t at, size_t max,
@@ -128,10 +120,12 @@ static size_t sub_bucket_page(const struct sub_bucket *sub_bucket, uint32_t at, 
 
 	for (; at < sub_bucket->n && n < max; at++) {
 		struct object *o = sub_bucket->items[at].object;
+		struct session_view view;
 
-		if (o->kind != v->kind)
+		if (o->kind != OBJECT_SESSION)
 			continue;
-		v->cb(v, o);
+		view_of(session_of(o), &view);
+		v->session_cb(v->arg, &view);
 		n++;
 	}
 	return n;
@@ -158,53 +152,10 @@ static size_t page(const struct store *s, const struct session_id *after, struct
 	return n;
 }
 
-static void visit_session(struct visit *v, struct object *o)
-{
-	struct session_view view;
-
-	view_of(session_of(o), &view);
-	v->session_cb(v->arg, &view);
-}
-
 size_t store_page(const struct store *s, const struct session_id *after, size_t max,
                   store_session_cb cb, void *arg)
 {
-	struct visit v = {
-	    .kind = OBJECT_SESSION, .max = max, .cb = visit_session, .arg = arg, .session_cb = cb};
-
-	return page(s, after, &v);
-}
-
-static void visit_handle(struct visit *v, struct object *o)
-{
-	struct handle_view view;
-
-	handle_view(handle_of(o), &view);
-	v->handle_cb(v->arg, &view);
-}
-
-size_t store_handle_page(const struct store *s, const struct session_id *after, size_t max,
-                         store_handle_cb cb, void *arg)
-{
-	struct visit v = {
-	    .kind = OBJECT_HANDLE, .max = max, .cb = visit_handle, .arg = arg, .handle_cb = cb};
-
-	return page(s, after, &v);
-}
-
-static void visit_task(struct visit *v, struct object *o)
-{
-	struct task_view view;
-
-	task_view(task_of(o), &view);
-	v->task_cb(v->arg, &view);
-}
-
-size_t store_task_page(const struct store *s, const struct session_id *after, size_t max,
-                       store_task_cb cb, void *arg)
-{
-	struct visit v = {
-	    .kind = OBJECT_TASK, .max = max, .cb = visit_task, .arg = arg, .task_cb = cb};
+	struct visit v = {.max = max, .arg = arg, .session_cb = cb};
 
 	return page(s, after, &v);
 }
@@ -221,35 +172,9 @@ const struct streams *store_streams(const struct store *s, const struct session_
 	return part_of(s, id, PART_STREAMS);
 }
 
-const struct pending *store_pending(const struct store *s, const struct session_id *id)
-{
-	return part_of(s, id, PART_PENDING);
-}
-
 bool store_is_mortal(const struct store *s, const struct session_id *id)
 {
 	const struct object *o = store_object(s, id);
 
 	return o != NULL && object_ops_of(o->kind)->due_ms(o) != INT64_MAX;
-}
-
-enum status store_handle(const struct store *s, const struct session_id *id,
-                         struct handle_view *ret)
-{
-	struct object *o = store_object(s, id);
-
-	if (o == NULL || o->kind != OBJECT_HANDLE)
-		return ST_NOT_FOUND;
-	handle_view(handle_of(o), ret);
-	return ST_OK;
-}
-
-enum status store_task(const struct store *s, const struct session_id *id, struct task_view *ret)
-{
-	struct object *o = store_object(s, id);
-
-	if (o == NULL || o->kind != OBJECT_TASK)
-		return ST_NOT_FOUND;
-	task_view(task_of(o), ret);
-	return ST_OK;
 }

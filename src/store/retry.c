@@ -15,15 +15,13 @@ enum { AT_BODY = 8, AT_RESULT = NAMED_PREFIX };
 
 static bool is_create(const struct command *cmd)
 {
-	return cmd->type == COMMAND_CREATE || cmd->type == COMMAND_HANDLE_CREATE ||
-	       cmd->type == COMMAND_TASK_CREATE;
+	return cmd->type == COMMAND_CREATE;
 }
 
 /* There is no object any more that could remember its sequence. */
 static bool is_delete(const struct command *cmd)
 {
-	return cmd->type == COMMAND_DELETE || cmd->type == COMMAND_HANDLE_DELETE ||
-	       cmd->type == COMMAND_TASK_DELETE;
+	return cmd->type == COMMAND_DELETE;
 }
 
 /* Hash of what it asks for: another request under the same name is told so. Of a create only for
@@ -34,8 +32,6 @@ static uint64_t body_of(const struct command *cmd)
 
 	if (cmd->type == COMMAND_CREATE)
 		return XXH64(cmd->attrs.principal, cmd->attrs.principal_len, type);
-	if (is_create(cmd))
-		return XXH64(cmd->fields.texts[0].at, cmd->fields.texts[0].len, type);
 	/* Each attempt has an upload of its own: what counts is the text. */
 	return XXH64(cmd->body.at, cmd->body.left, type ^ cmd->head.upload_sum);
 }

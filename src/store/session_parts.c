@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "store/internal.h"
-#include "store/pending.h"
 #include "store/stream.h"
 
 void *session_part(const struct session *session, enum part_kind kind)
@@ -13,13 +12,10 @@ void *session_part(const struct session *session, enum part_kind kind)
 static enum status part_new(enum part_kind kind, void **ret)
 {
 	struct streams *streams;
-	struct pending *pending;
 	enum status st = ST_INVALID;
 
 	if (kind == PART_STREAMS && (st = streams_new(&streams)) == ST_OK)
 		*ret = streams;
-	else if (kind == PART_PENDING && (st = pending_new(&pending)) == ST_OK)
-		*ret = pending;
 	return st;
 }
 

@@ -259,14 +259,9 @@ uint64_t store_rest_digest(const struct store *s)
 /* The sums are kept up to date by every change; only the few words left are hashed here. */
 uint64_t store_digest(const struct store *s)
 {
-	const uint64_t fields[] = {s->index,
-	                           s->digest,
-	                           s->n[OBJECT_SESSION],
-	                           s->n[OBJECT_HANDLE],
-	                           s->n[OBJECT_TASK],
-	                           s->n[OBJECT_UPLOAD],
-	                           s->bytes,
-	                           store_rest_digest(s)};
+	const uint64_t fields[] = {
+	    s->index, s->digest,           s->n[OBJECT_SESSION], s->n[OBJECT_UPLOAD],
+	    s->bytes, store_rest_digest(s)};
 
 	return XXH64(fields, sizeof fields, SEED_STATE);
 }

@@ -100,22 +100,14 @@ unsigned command_type_of(const uint8_t *bytes);
 	X(STREAMS_LIMIT, 23, LIMIT, "too many streams in this session")                  \
 	X(EVENTS_LIMIT, 24, LIMIT, "too many events in this stream")                     \
 	X(EVENT_LIMIT, 25, LIMIT, "event too long")                                      \
-	X(NO_QUESTION, 26, NOT_FOUND, "no such question")                                \
-	X(ANSWERED, 27, EXISTS, "the question was answered before")                      \
-	X(QUESTIONS_LIMIT, 28, LIMIT, "too many questions wait for an answer")           \
-	X(QUESTION_LIMIT, 29, LIMIT, "question, token or answer too long")               \
-	X(OBJECTS_LIMIT, 30, LIMIT, "too many handles or tasks")                         \
-	X(HANDLE_LIMIT, 31, LIMIT, "value of the handle too long")                       \
-	X(TASK_LIMIT, 32, LIMIT, "name, arguments, message or result too long")          \
-	X(TASK_STATE, 33, INVALID, "no such state, or a result before the end")          \
-	X(FINISHED, 34, EXISTS, "the task has ended")                                    \
-	X(REQUEST_ID, 35, INVALID, "request_id of a create must be 128 random bits")     \
-	X(REUSED, 36, EXISTS, "another command had this sequence or request_id")         \
-	X(TOO_OLD, 37, UNKNOWN, "sequence too old to know whether it was carried out")   \
-	X(NO_UPLOAD, 38, NOT_FOUND, "no such upload: too old, used, or dropped")         \
-	X(UPLOAD_PART, 39, INVALID, "no part of this upload has this number and length") \
-	X(UPLOAD_PARTS, 40, INVALID, "parts of the upload are missing or changed")       \
-	X(PRINCIPAL_SESSIONS_LIMIT, 41, LIMIT, "too many sessions of this principal: delete some")
+	X(OBJECTS_LIMIT, 26, LIMIT, "too many uploads in progress")                      \
+	X(REQUEST_ID, 27, INVALID, "request_id of a create must be 128 random bits")     \
+	X(REUSED, 28, EXISTS, "another command had this sequence or request_id")         \
+	X(TOO_OLD, 29, UNKNOWN, "sequence too old to know whether it was carried out")   \
+	X(NO_UPLOAD, 30, NOT_FOUND, "no such upload: too old, used, or dropped")         \
+	X(UPLOAD_PART, 31, INVALID, "no part of this upload has this number and length") \
+	X(UPLOAD_PARTS, 32, INVALID, "parts of the upload are missing or changed")       \
+	X(PRINCIPAL_SESSIONS_LIMIT, 33, LIMIT, "too many sessions of this principal: delete some")
 
 enum store_result {
 #define STORE_RESULT_ENUM(name, value, st, text) RESULT_##name = (value),
@@ -131,8 +123,8 @@ struct store_answer {
 	/* The session; of a retried create: the first one's, not the retry's. */
 	struct session_id id;
 	/* CONFLICT: the key's revision, 0: there is no such key; of a touch, expire: how many
-	 * sessions; of an upgrade: the state version; of an append: the event's number; of a
-	 * question: its id; of an upload, UPLOAD_PARTS: how many parts are missing. Else 0. */
+	 * sessions; of an upgrade: the state version; of an append: the event's number;
+	 * of an upload, UPLOAD_PARTS: how many parts are missing. Else 0. */
 	uint64_t detail;
 };
 
@@ -236,10 +228,6 @@ struct store_limits {
 struct store_usage {
 	size_t sessions; /* of them, and their bytes */
 	size_t session_bytes;
-	size_t handles;
-	size_t handle_bytes;
-	size_t tasks;
-	size_t task_bytes;
 	size_t uploads; /* large texts on their way */
 	size_t upload_bytes;
 	struct store_limits limits;

@@ -7,7 +7,6 @@
 
 #include "base/queue.h"
 #include "store/blob.h"
-#include "store/lifetime.h"
 
 enum {
 	SEED_UPLOAD = 11,
@@ -144,9 +143,9 @@ static uint64_t object_recount(const struct object *o)
 
 static int64_t object_due_ms(const struct object *o)
 {
-	const struct life life = {.active_ms = of(o)->active_ms, .ttl_ms = UPLOAD_IDLE_MS};
+	const int64_t active_ms = of(o)->active_ms;
 
-	return life_due_ms(&life);
+	return active_ms > INT64_MAX - UPLOAD_IDLE_MS ? INT64_MAX : active_ms + UPLOAD_IDLE_MS;
 }
 
 static struct object_seen object_seen(const struct object *o)

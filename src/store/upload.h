@@ -4,13 +4,13 @@
  *   parts, in any order, again or not ──all there──► taken by the command that names it: gone
  *     └──────────none for UPLOAD_IDLE_MS, or dropped──────────────────────────────────► gone
  *
- * An object with a random id of its own, as a handle; who knows the id may go on with it. Its whole
+ * An object with a random id of its own; who knows the id may go on with it. Its whole
  * length counts from the first part on. See part.h. */
 #ifndef STORE_UPLOAD_H
 #define STORE_UPLOAD_H
 
+#include "store/limits.h"
 #include "store/part.h"
-#include "store/task.h"
 
 struct upload;
 

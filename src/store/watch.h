@@ -1,4 +1,4 @@
-/* The change feed: who asked for an object (a session, a handle, a task) hears when a command
+/* The change feed: who asked for a session hears when a command
  * changed it, made it or ended it. Not replicated: each node tells those who asked there.
  *
  * Commands only note what changed; watches_tell() makes the calls once the turn's commands are

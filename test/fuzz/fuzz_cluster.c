@@ -78,8 +78,7 @@ static void identity(const uint8_t *data, size_t size)
 		return;
 	buf_init(&b, FILE_MAX);
 	identity_encode(&id, &b);
-	/* Version 1 had one byte less. */
-	assert(b.len == size || b.len == size + 1);
+	assert(b.len == size);
 	buf_close(&b);
 }
 

@@ -246,7 +246,6 @@ def test_long_lists():
             assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
         said = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
         assert "in function  erlmcp_session:put/3\n        *** argument 1: not an id" in said, said
-        assert pages_of(node, "erlmcp_task:list", 5) == ([], 1)
 
 
 @steady

@@ -11,9 +11,7 @@ from stalls import premise, steady
 from test_state import State
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-PRELUDE = ("{ok, S} = erlmcp_session:create(x), "
-           "{ok, H} = erlmcp_handle:mint(v, #{principal => <<\"alice\">>}), "
-           "{ok, T, E} = erlmcp_task:create(t, []), ")
+PRELUDE = "{ok, S} = erlmcp_session:create(x), "
 
 
 def read(*path):
@@ -38,7 +36,7 @@ def evaluate(node, expression):
 def is_there(example):
     """FILE: TEST, or FILE, of the state's unit tests."""
     file, _, name = example.partition(": ")
-    return f"TEST({name}" in read("test", "unit", "session", file)
+    return f"TEST({name}" in read("test", "unit", "store", file)
 
 
 def test_no_error_is_missing():
@@ -67,22 +65,22 @@ def test_errors_are_as_written():
             if answer not in said:
                 wrong.append(f"{call}: {said} and not {answer}")
         assert not wrong, "\n".join(wrong)
-        assert shown > 20
+        assert shown > 14
         print(f"# {shown} errors seen through the API")
 
 
 @steady
-def test_expired_handle():
-    """a handle that has expired is not found, whoever asks"""
+def test_expired_session():
+    """a session that has expired is not found, whoever asks"""
     with State(1) as c:
-        handle = c.made(1, "erlmcp_handle:mint(x, #{ttl_ms => 1000, principal => alice})")
-        said = c.ask(1, f"erlmcp_handle:put({handle}, y, #{{principal => eve}})")
+        session = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 1000, principal => alice})")
+        said = c.ask(1, f"erlmcp_session:put({session}, k, y, #{{principal => eve}})")
         assert said in ("{error,foreign}", "{error,not_found}"), said
         premise(said == "{error,foreign}", said)  # it has not expired yet
         c.pass_time(6)  # asking for it would keep it alive
-        assert c.ask(1, f"erlmcp_handle:get({handle}, #{{principal => alice}})") == \
+        assert c.ask(1, f"erlmcp_session:get({session})") == \
             "{error,not_found}"
-        assert c.ask(1, f"erlmcp_handle:put({handle}, y, #{{principal => alice}})") == \
+        assert c.ask(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})") == \
             "{error,not_found}"
 
 

@@ -273,15 +273,13 @@ def test_recover():
 
 
 def write_differently(c, first, second):
-    """What is no key: a stream, a question, the time to live, a principal, handles and tasks."""
+    """Write different stream events to the two clusters."""
     both = [id for id in re.findall(r'<<"(\w{32})">>', first.insist("erlmcp_session:list()."))
             if id not in c.session][:3]
     for node, word in ((first, "this"), (second, "that")):
         for call in (f'erlmcp_session:append(<<"{both[0]}">>, 1, {word})',
-                     f'erlmcp_session:ask(<<"{both[1]}">>, 1, {word})',
-                     f"erlmcp_handle:mint({word})"):
+                     f'erlmcp_session:append(<<"{both[1]}">>, 2, {word})'):
             assert node.insist(once(call) + ".").startswith("{ok,"), call
-    assert second.insist(once("erlmcp_task:create(work, [])") + ".").startswith("{ok,")
     # The same on both sides, at other places of the two logs: no difference.
     for node in (first, second):
         said = node.insist(once(f'erlmcp_session:append(<<"{both[2]}">>, 1, same)') + ".")
@@ -312,10 +310,8 @@ def resolve(c, first, second, third):
     said = resolved(first, *words)
     assert re.search(r"sessions only in THIS +1\n", said), said
     assert re.search(r"sessions only in THAT +2\n", said), said
-    assert re.search(r"sessions that differ +3\n( +\w{32}\n){3}handles", said), said
+    assert re.search(r"sessions that differ +3\n( +\w{32}\n){3}\n", said), said
     assert all(id in said for id in differ[:2]) and differ[2] not in said, said
-    assert re.search(r"handles only in THIS +1\n +\w{32}\nhandles only in THAT +1\n +\w{32}\n"
-                     r"handles that differ +0\ntasks only in THIS +0\ntasks only in THAT +1\n", said)
     assert "Nothing was changed" in said, said
     c.wait_serving(second, third)
     refused(first, "there is nothing to resolve", "cluster", "resolve", first.name, "--keep", "THIS")

@@ -305,7 +305,7 @@ static bool read_backup(const struct cli *c, const char *path, struct store *s,
 		return true;
 	(void)fprintf(stderr, "%s: %s: byte %zu: %s. Nothing of it was used; %s\n", c->program,
 	              path, fault.at, fault.what,
-	              st == ST_UNSUPPORTED ? "use the release that wrote it, or a newer one"
+	              st == ST_UNSUPPORTED ? "use the release that wrote it"
 	                                   : "use another backup");
 	return false;
 }

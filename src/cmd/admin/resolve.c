@@ -11,7 +11,6 @@
 #include "cluster/identity.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
-#include "store/content.h"
 #include "store/store.h"
 
 enum {
@@ -33,14 +32,14 @@ struct side {
 	int64_t sessions;
 	size_t n_members;
 	char members[MEMBERS_MAX][NODE_NAME_MAX];
-	/* The page of its sessions, handles or tasks that is being compared. */
+	/* The page of its sessions that is being compared. */
 	struct arena arena;
 	const struct term *rest;    /* list of {Id, Digest} not looked at yet */
 	char last[SESSION_ID_TEXT]; /* of them; "": none yet */
 	bool over;                  /* there are no more */
 };
 
-/* Things of one kind that only one of them has, or that differ. */
+/* Sessions that exist in only one cluster, or whose content differs. */
 struct difference {
 	uint64_t n;
 	char ids[SHOWN_MAX][SESSION_ID_TEXT];
@@ -50,7 +49,7 @@ struct resolve {
 	const struct cli *cli;
 	struct tool *tool;
 	struct side sides[2];
-	struct difference differences[CONTENT_KINDS][HOW];
+	struct difference differences[HOW];
 };
 
 /* erlmcp_recovery:FUNCTION(ARG...) there: what is behind {ok, _}; NULL: told. */
@@ -107,7 +106,7 @@ static bool summarize(struct resolve *r, struct side *s)
 /* --- Comparing ----------------------------------------------------------------------- */
 
 /* Have something to look at, or be over. False: it does not answer. */
-static bool fetch(struct resolve *r, struct side *s, enum content_kind kind)
+static bool fetch(struct resolve *r, struct side *s)
 {
 	const struct term *args[2];
 	const struct term *got;
@@ -116,7 +115,7 @@ static bool fetch(struct resolve *r, struct side *s, enum content_kind kind)
 		return true;
 	arena_close(&s->arena);
 	arena_init(&s->arena, PAGE_MEMORY_MAX);
-	args[0] = term_atom(&s->arena, content_kind_text(kind));
+	args[0] = term_atom(&s->arena, "sessions");
 	args[1] = s->last[0] == '\0' ? term_atom(&s->arena, "first")
 	                             : term_binary(&s->arena, s->last, strlen(s->last));
 	got = ask(r, s->node, "contents", term_list(&s->arena, args, 2), &s->arena);
@@ -154,9 +153,9 @@ static void note(struct difference *d, const char *id)
 }
 
 /* Both lists are in order of ids: walk them side by side. */
-static bool compare_kind(struct resolve *r, enum content_kind kind)
+static bool compare(struct resolve *r)
 {
-	struct difference *differences = r->differences[kind];
+	struct difference *differences = r->differences;
 	struct side *a = &r->sides[0];
 	struct side *b = &r->sides[1];
 	char id[2][SESSION_ID_TEXT];
@@ -166,7 +165,7 @@ static bool compare_kind(struct resolve *r, enum content_kind kind)
 		bool have[2];
 		int order;
 
-		if (!fetch(r, a, kind) || !fetch(r, b, kind))
+		if (!fetch(r, a) || !fetch(r, b))
 			return false;
 		have[0] = peek(a, id[0], digest[0]);
 		have[1] = peek(b, id[1], digest[1]);
@@ -186,33 +185,15 @@ static bool compare_kind(struct resolve *r, enum content_kind kind)
 	}
 }
 
-static void from_the_first(struct side *s)
-{
-	s->rest = NULL;
-	s->last[0] = '\0';
-	s->over = false;
-}
-
-static bool compare(struct resolve *r)
-{
-	for (unsigned kind = 0; kind < CONTENT_KINDS; kind++) {
-		from_the_first(&r->sides[0]);
-		from_the_first(&r->sides[1]);
-		if (!compare_kind(r, (enum content_kind)kind))
-			return false;
-	}
-	return true;
-}
-
-static void show_differences(const struct resolve *r, enum content_kind kind)
+static void show_differences(const struct resolve *r)
 {
 	static const char *const how[HOW] = {"only in THIS", "only in THAT", "that differ"};
 
 	for (size_t i = 0; i < HOW; i++) {
-		const struct difference *d = &r->differences[kind][i];
+		const struct difference *d = &r->differences[i];
 		char what[32];
 
-		(void)snprintf(what, sizeof what, "%s %s", content_kind_text(kind), how[i]);
+		(void)snprintf(what, sizeof what, "sessions %s", how[i]);
 		(void)printf("%-22s %" PRIu64 "\n", what, d->n);
 		for (uint64_t k = 0; k < d->n && k < SHOWN_MAX; k++)
 			(void)printf("        %s\n", d->ids[k]);
@@ -232,8 +213,7 @@ static void show(const struct resolve *r)
 		for (size_t k = 0; k < s->n_members; k++)
 			(void)printf("        %s\n", s->members[k]);
 	}
-	for (unsigned kind = 0; kind < CONTENT_KINDS; kind++)
-		show_differences(r, (enum content_kind)kind);
+	show_differences(r);
 	(void)fflush(stdout);
 }
 

@@ -343,15 +343,17 @@ TEST(garbage_raises_one_alarm_and_changes_nothing)
 	struct sim *s = sim_serving(3, NULL);
 
 	sim_inject(s, 'a', 'b', (const uint8_t *)"hello", 5);
-	sim_inject(s, 'a', 'b', (const uint8_t *)"\x01\x01", 2);
+	sim_inject(s, 'a', 'b', (const uint8_t *)"\x02\x01", 2);
 	sim_inject(s, 'a', 'b', (const uint8_t *)"", 0);
 	sim_run_ms(s, 500);
-	assert_trace(s, "[  281] b: alarm raised: malformed message: erlmcp@a speaks a newer "
-	                "protocol; update this node\n");
-	sim_inject(s, 'a', 'c', (const uint8_t *)"\x02", 1);
+	assert_trace(s, "[  281] b: alarm raised: malformed message: ignoring erlmcp@a: it uses "
+	                "cluster protocol version 104, but this node requires version 2; run the "
+	                "same release on all nodes\n");
+	sim_inject(s, 'a', 'c', (const uint8_t *)"\x01", 1);
 	sim_run_ms(s, 500);
-	assert_trace(s, "[  781] c: alarm raised: malformed message: erlmcp@a speaks a newer "
-	                "protocol; update this node\n");
+	assert_trace(s, "[  781] c: alarm raised: malformed message: ignoring erlmcp@a: it uses "
+	                "cluster protocol version 1, but this node requires version 2; run the "
+	                "same release on all nodes\n");
 	sim_drop_link(s, 'a', 'b');
 	sim_run_ms(s, 100);
 	assert_trace(s, "[ 1280] b: alarm cleared: malformed message\n");

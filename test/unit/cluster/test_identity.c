@@ -98,26 +98,21 @@ TEST(every_flipped_bit_and_every_cut_is_noticed)
 	buf_close(&b);
 }
 
-TEST(a_recovered_cluster_remembers_its_parent_and_others_stay_readable_for_earlier_releases)
+TEST(a_recovered_cluster_remembers_its_parent)
 {
 	struct identity id = founder();
 	struct identity back;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
-	identity_encode(&id, &b);
-	assert_int_equal(b.base[11], 3);
-	buf_reset(&b);
 	id.parent_id = 76;
 	id.parent_index = 1234;
 	identity_encode(&id, &b);
-	assert_int_equal(b.base[11], 4);
 	assert_int_equal(decode(&b, &back), ST_OK);
 	assert_memory_equal(&id, &back, sizeof id);
 	buf_reset(&b);
 	id.regrowing = true;
 	identity_encode(&id, &b);
-	assert_int_equal(b.base[11], 5);
 	assert_int_equal(decode(&b, &back), ST_OK);
 	assert_memory_equal(&id, &back, sizeof id);
 	buf_close(&b);
@@ -132,7 +127,7 @@ TEST(a_newer_format_is_told_from_a_broken_one)
 
 	buf_init(&b, IDENTITY_FILE_MAX);
 	identity_encode(&id, &b);
-	b.base[11] = 6;
+	b.base[11] = 7;
 	assert_int_equal(identity_decode(b.base, b.len, &back, &fault), ST_UNSUPPORTED);
 	assert_string_equal(fault.what, "written by a newer release");
 	b.base[0] = 'e';
@@ -150,59 +145,22 @@ static uint64_t checksum(const uint8_t *bytes, size_t len)
 	return hash;
 }
 
-/* What a release that wrote this version would have written of id. */
-static void put_older(struct buf *b, const struct identity *id, uint32_t version)
+TEST(older_formats_are_refused)
 {
-	enum { SIZE_AT = 12, BODY_AT = 16 };
-	size_t size;
-
-	buf_bytes(b, "ERLMCPID", 8);
-	buf_u32(b, version);
-	buf_u32(b, 0);
-	buf_u8(b, (uint8_t)id->state);
-	if (version >= 2)
-		buf_u8(b, id->logged ? 1 : 0);
-	buf_u64(b, id->cluster_id);
-	buf_u64(b, id->raft_id);
-	buf_u64(b, id->boot);
-	buf_u32(b, id->promise_max_ms);
-	buf_u8(b, (uint8_t)id->n_members);
-	for (size_t i = 0; i < id->n_members; i++) {
-		buf_text16(b, id->members[i].name);
-		buf_u64(b, id->members[i].raft_id);
-		buf_u64(b, id->members[i].boot);
-	}
-	size = b->len - BODY_AT;
-	b->base[SIZE_AT + 2] = (uint8_t)(size >> 8);
-	b->base[SIZE_AT + 3] = (uint8_t)size;
-	buf_u64(b, checksum(b->base, b->len));
-}
-
-/* Nobody can have been replaced before the first entry; afterwards nobody knows who was. */
-TEST(older_versions_are_read_and_their_record_is_trusted_only_while_it_is_fresh)
-{
-	struct identity id = founder();
+	const struct identity id = founder();
 	struct identity back;
+	struct fault fault;
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
-	put_older(&b, &id, 1);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	id.logged = false; /* version 1 did not say */
-	id.members[0].founder_id = 0;
-	id.members[1].founder_id = 0;
-	assert_memory_equal(&id, &back, sizeof id);
-	buf_reset(&b);
-	id.logged = true;
-	put_older(&b, &id, 2);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_memory_equal(&id, &back, sizeof id);
-	buf_reset(&b);
-	id.logged = false;
-	put_older(&b, &id, 2);
-	assert_int_equal(decode(&b, &back), ST_OK);
-	assert_true(back.members[0].founder_id == id.members[0].raft_id);
-	assert_true(back.members[1].founder_id == id.members[1].raft_id);
+	identity_encode(&id, &b);
+	for (uint8_t version = 1; version <= 5; version++) {
+		b.base[11] = version;
+		b.len -= sizeof(uint64_t);
+		buf_u64(&b, checksum(b.base, b.len));
+		assert_int_equal(identity_decode(b.base, b.len, &back, &fault), ST_UNSUPPORTED);
+		assert_non_null(strstr(fault.what, "older release"));
+	}
 	buf_close(&b);
 }
 
@@ -242,11 +200,9 @@ int main(void)
 	    cmocka_unit_test(
 	        clusters_are_related_when_one_came_out_of_the_other_or_both_out_of_a_third),
 	    cmocka_unit_test(every_flipped_bit_and_every_cut_is_noticed),
-	    cmocka_unit_test(
-	        a_recovered_cluster_remembers_its_parent_and_others_stay_readable_for_earlier_releases),
+	    cmocka_unit_test(a_recovered_cluster_remembers_its_parent),
 	    cmocka_unit_test(a_newer_format_is_told_from_a_broken_one),
-	    cmocka_unit_test(
-	        older_versions_are_read_and_their_record_is_trusted_only_while_it_is_fresh),
+	    cmocka_unit_test(older_formats_are_refused),
 	    cmocka_unit_test(impossible_values_are_corrupt),
 	};
 

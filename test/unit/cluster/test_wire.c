@@ -122,6 +122,9 @@ TEST(a_newer_version_is_unsupported_and_an_impossible_one_malformed)
 	b.base[0] = WIRE_VERSION + 1;
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_head(&c, &head), ST_UNSUPPORTED);
+	b.base[0] = WIRE_VERSION - 1;
+	c = cursor_of(b.base, b.len);
+	assert_int_equal(wire_get_head(&c, &head), ST_UNSUPPORTED);
 	b.base[0] = 0;
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_head(&c, &head), ST_MALFORMED);

@@ -61,8 +61,6 @@ static struct housekeeping_view view_of(struct world *w)
 	                                    .log_ms = w->now_us / 1000,
 	                                    .raft = &w->raft,
 	                                    .store = w->store,
-	                                    .origin = PROCESS + SELF,
-	                                    .orphan_us = 30 * (int64_t)SECOND_US,
 	                                    .limits = w->limits};
 
 	return v;
@@ -111,28 +109,6 @@ static void session(struct world *w, unsigned n, uint64_t ttl_ms)
 	buf_close(&b);
 }
 
-static void task(struct world *w, unsigned n, uint64_t owner, enum task_orphan orphan)
-{
-	const struct command_fields f = {.numbers = {owner, orphan, 0}};
-	const struct session_id id = id_of(n);
-	const struct command_head h = head_of(w);
-	struct buf b;
-
-	buf_init(&b, COMMAND_MAX);
-	command_fields(&b, &h, COMMAND_TASK_CREATE, &id, &f);
-	assert_int_equal(apply(w, &b).result, RESULT_OK);
-	buf_close(&b);
-}
-
-static struct task_view task_at(struct world *w, unsigned n)
-{
-	const struct session_id id = id_of(n);
-	struct task_view v;
-
-	assert_int_equal(store_task(w->store, &id, &v), ST_OK);
-	return v;
-}
-
 static bool is_there(struct world *w, unsigned n)
 {
 	const struct session_id id = id_of(n);
@@ -162,9 +138,9 @@ static unsigned turn(struct world *w)
 	return n;
 }
 
-static void hear(struct world *w, uint64_t member, uint64_t origin, uint32_t version)
+static void hear(struct world *w, uint64_t member, uint32_t version)
 {
-	const struct presence p = {.origin = origin, .version = version};
+	const struct presence p = {.version = version};
 
 	housekeeping_heard(&w->housekeeping, &w->raft, member, &p, w->now_us);
 }
@@ -178,9 +154,9 @@ static unsigned pass(struct world *w, unsigned seconds, uint64_t second, uint64_
 	for (i = 0; i < 4 * seconds; i++) {
 		w->now_us += SECOND_US / 4;
 		if (i % 4 == 0 && second != 0)
-			hear(w, OTHER, second, w->takes);
+			hear(w, OTHER, w->takes);
 		if (i % 4 == 0 && third != 0)
-			hear(w, THIRD, third, w->takes);
+			hear(w, THIRD, w->takes);
 		n += turn(w);
 	}
 	return n;
@@ -276,93 +252,6 @@ TEST(more_than_one_command_can_tell_expires_in_several)
 	world_free(w);
 }
 
-TEST(a_task_outlives_its_owners_silence_for_a_while_and_then_fails)
-{
-	struct world *w = world_new();
-
-	(void)pass(w, 3, PROCESS + OTHER, PROCESS + THIRD);
-	task(w, 1, PROCESS + THIRD, TASK_ORPHAN_FAIL);
-	assert_int_equal(pass(w, 60, PROCESS + OTHER, PROCESS + THIRD), 0);
-	assert_int_equal(pass(w, 28, PROCESS + OTHER, 0), 0);
-	assert_int_equal(task_at(w, 1).state, TASK_WORKING);
-	/* It comes back in time. */
-	assert_int_equal(pass(w, 5, PROCESS + OTHER, PROCESS + THIRD), 0);
-	assert_int_equal(pass(w, 32, PROCESS + OTHER, 0), 1);
-	assert_int_equal(task_at(w, 1).state, TASK_FAILED);
-	assert_int_equal(pass(w, 60, PROCESS + OTHER, 0), 0);
-	world_free(w);
-}
-
-TEST(a_task_of_an_earlier_life_of_a_node_is_decided_once_everybody_has_told)
-{
-	struct world *w = world_new();
-
-	(void)pass(w, 3, PROCESS + OTHER, PROCESS + THIRD);
-	task(w, 1, PROCESS + THIRD, TASK_ORPHAN_FAIL);
-	task(w, 2, PROCESS + THIRD, TASK_ORPHAN_CLAIM);
-	/* The third is started again. */
-	assert_int_equal(pass(w, 5, PROCESS + OTHER, PROCESS + 33), 2);
-	assert_int_equal(task_at(w, 1).state, TASK_FAILED);
-	assert_int_equal(task_at(w, 2).state, TASK_WORKING);
-	assert_int_equal(task_at(w, 2).owner, 0);
-	/* Nobody's task waits for who claims it. */
-	assert_int_equal(pass(w, 60, PROCESS + OTHER, PROCESS + 33), 0);
-	world_free(w);
-}
-
-TEST(a_task_whose_owner_tells_of_itself_late_goes_on)
-{
-	struct world *w = world_new();
-
-	task(w, 1, PROCESS + THIRD, TASK_ORPHAN_FAIL);
-	assert_int_equal(pass(w, 20, PROCESS + OTHER, 0), 0);
-	assert_int_equal(pass(w, 60, PROCESS + OTHER, PROCESS + THIRD), 0);
-	assert_int_equal(task_at(w, 1).state, TASK_WORKING);
-	world_free(w);
-}
-
-TEST(a_new_leader_gives_owners_the_whole_time_again)
-{
-	struct world *w = world_new();
-
-	task(w, 1, PROCESS + THIRD, TASK_ORPHAN_FAIL);
-	assert_int_equal(pass(w, 20, PROCESS + OTHER, 0), 0);
-	w->raft.term++;
-	assert_int_equal(pass(w, 29, PROCESS + OTHER, 0), 0);
-	assert_int_equal(pass(w, 3, PROCESS + OTHER, 0), 1);
-	world_free(w);
-}
-
-TEST(the_task_of_a_removed_member_is_decided_without_waiting_for_it)
-{
-	struct world *w = world_new();
-
-	(void)pass(w, 3, PROCESS + OTHER, PROCESS + THIRD);
-	task(w, 1, PROCESS + THIRD, TASK_ORPHAN_FAIL);
-	w->raft.n_members = 2;
-	assert_int_equal(pass(w, 5, PROCESS + OTHER, 0), 1);
-	world_free(w);
-}
-
-TEST(the_leaders_own_tasks_and_finished_ones_are_left_alone)
-{
-	struct world *w = world_new();
-	const struct session_id id = id_of(2);
-	const struct command_fields none = {.numbers = {0}};
-	struct command_head h;
-	struct buf b;
-
-	task(w, 1, PROCESS + SELF, TASK_ORPHAN_FAIL);
-	task(w, 2, PROCESS + 77, TASK_ORPHAN_FAIL);
-	buf_init(&b, COMMAND_MAX);
-	h = head_of(w);
-	command_fields(&b, &h, COMMAND_TASK_CANCEL, &id, &none);
-	assert_int_equal(apply(w, &b).result, RESULT_OK);
-	buf_close(&b);
-	assert_int_equal(pass(w, 120, PROCESS + OTHER, PROCESS + THIRD), 0);
-	world_free(w);
-}
-
 /* Versions after the first are those of made-up releases. */
 TEST(the_state_is_upgraded_when_every_member_knows_the_new_version)
 {
@@ -371,14 +260,14 @@ TEST(the_state_is_upgraded_when_every_member_knows_the_new_version)
 	store_take_up_to(w->store, 2);
 	w->takes = 2;
 	assert_int_equal(pass(w, 10, PROCESS + OTHER, 0), 0);
-	hear(w, THIRD, PROCESS + THIRD, 1);
-	hear(w, OTHER, PROCESS + OTHER, 2);
+	hear(w, THIRD, 1);
+	hear(w, OTHER, 2);
 	assert_int_equal(turn(w), 0);
 	/* Its release is replaced; what the other one said is too old by then. */
 	w->now_us += HOUSEKEEPING_FRESH_US + 1;
-	hear(w, THIRD, PROCESS + 33, 2);
+	hear(w, THIRD, 2);
 	assert_int_equal(turn(w), 0);
-	hear(w, OTHER, PROCESS + OTHER, 2);
+	hear(w, OTHER, 2);
 	assert_int_equal(turn(w), 1);
 	assert_int_equal(store_version(w->store), 2);
 	assert_int_equal(pass(w, 10, PROCESS + OTHER, PROCESS + THIRD), 0);
@@ -390,11 +279,11 @@ TEST(the_state_is_upgraded_to_what_all_take_and_no_further)
 	struct world *w = world_new();
 
 	store_take_up_to(w->store, 3);
-	hear(w, THIRD, PROCESS + THIRD, 2);
-	hear(w, OTHER, PROCESS + OTHER, 3);
+	hear(w, THIRD, 2);
+	hear(w, OTHER, 3);
 	assert_int_equal(turn(w), 1);
 	assert_int_equal(store_version(w->store), 2);
-	hear(w, THIRD, PROCESS + THIRD, 3);
+	hear(w, THIRD, 3);
 	/* The leader itself is held back. */
 	store_take_up_to(w->store, 2);
 	assert_int_equal(turn(w), 0);
@@ -436,8 +325,8 @@ TEST(a_new_cluster_has_a_version_as_soon_as_its_members_have_spoken)
 
 	w->raft.term_committed = false;
 	assert_int_equal(turn(w), 0);
-	hear(w, OTHER, PROCESS + OTHER, STATE_VERSION_FIRST);
-	hear(w, THIRD, PROCESS + THIRD, STATE_VERSION_FIRST);
+	hear(w, OTHER, STATE_VERSION_FIRST);
+	hear(w, THIRD, STATE_VERSION_FIRST);
 	assert_int_equal(turn(w), 0);
 	w->raft.term_committed = true;
 	assert_int_equal(turn(w), 1);
@@ -513,13 +402,6 @@ int main(void)
 	    cmocka_unit_test(a_full_batch_does_not_wait),
 	    cmocka_unit_test(who_does_not_lead_expires_nothing),
 	    cmocka_unit_test(more_than_one_command_can_tell_expires_in_several),
-	    cmocka_unit_test(a_task_outlives_its_owners_silence_for_a_while_and_then_fails),
-	    cmocka_unit_test(
-	        a_task_of_an_earlier_life_of_a_node_is_decided_once_everybody_has_told),
-	    cmocka_unit_test(a_task_whose_owner_tells_of_itself_late_goes_on),
-	    cmocka_unit_test(a_new_leader_gives_owners_the_whole_time_again),
-	    cmocka_unit_test(the_task_of_a_removed_member_is_decided_without_waiting_for_it),
-	    cmocka_unit_test(the_leaders_own_tasks_and_finished_ones_are_left_alone),
 	    cmocka_unit_test(the_state_is_upgraded_when_every_member_knows_the_new_version),
 	    cmocka_unit_test(the_state_is_upgraded_to_what_all_take_and_no_further),
 	    cmocka_unit_test(the_leaders_settings_are_the_limits_of_the_state),

@@ -1,6 +1,6 @@
 /* What a store should hold, in plain lists: the simplest thing that could be right. Sessions and
  * their keys are in model.c, what is remembered of clients' commands in model_retry.c, uploads
- * in model_upload.c, everything else in model_objects.c. */
+ * in model_upload.c, streams in model_objects.c. */
 #ifndef UNIT_STORE_MODEL_H
 #define UNIT_STORE_MODEL_H
 
@@ -15,10 +15,8 @@ enum {
 	MODEL_SESSIONS = 60,
 	MODEL_KEYS = 4,
 	MODEL_TEXT = 24,
-	MODEL_STREAMS = 3, /* of a session, numbered from 0 */
-	MODEL_EVENTS = 10, /* at most kept of one */
-	MODEL_QUESTIONS = PENDING_MAX,
-	MODEL_OBJECTS = 30, /* ids, each of which is a handle or a task at a time */
+	MODEL_STREAMS = 3,  /* of a session, numbered from 0 */
+	MODEL_EVENTS = 10,  /* at most kept of one */
 	MODEL_UPLOADS = 4,  /* ids of large texts on their way */
 	MODEL_KNOWN = 4096, /* commands with a name, in one run */
 };
@@ -48,16 +46,6 @@ struct model_stream {
 	struct model_event events[MODEL_EVENTS]; /* the oldest first */
 };
 
-struct model_question {
-	uint64_t id;
-	uint64_t revision;
-	uint32_t stream;
-	bool answered;
-	struct model_text question;
-	struct model_text token;
-	struct model_text answer;
-};
-
 struct model_session {
 	bool there;
 	uint64_t born; /* index of its create */
@@ -71,30 +59,6 @@ struct model_session {
 	struct model_key keys[MODEL_KEYS];
 	struct model_stream streams[MODEL_STREAMS];
 	uint64_t begin; /* numbers of closed streams went so far */
-	size_t n_questions;
-	struct model_question questions[MODEL_QUESTIONS]; /* in order of their ids */
-};
-
-enum model_kind { MODEL_NOTHING, MODEL_HANDLE, MODEL_TASK };
-
-struct model_object {
-	enum model_kind kind;
-	uint64_t born; /* index of its create */
-	int64_t created_ms;
-	int64_t active_ms;
-	int64_t ttl_ms;
-	uint64_t revision;
-	unsigned principal;      /* which of model_principals */
-	struct model_text value; /* of a handle; arguments of a task */
-
-	/* Of a task. */
-	uint64_t owner;
-	uint64_t epoch;
-	unsigned state;
-	unsigned orphan;
-	struct model_text name;
-	struct model_text message;
-	struct model_text result;
 };
 
 /* A text that comes in parts. */
@@ -139,13 +103,12 @@ struct model {
 	size_t n_known;
 	struct model_known known[MODEL_KNOWN]; /* in their order */
 	struct model_session sessions[MODEL_SESSIONS];
-	struct model_object objects[MODEL_OBJECTS];
 	struct model_upload uploads[MODEL_UPLOADS];
 };
 
 extern const char *const model_principals[3];
 
-/* The id of the model's i-th session; objects follow. Some share a bucket, some even a sub-bucket.
+/* The id of the model's i-th session; uploads follow. Some share a bucket, some even a sub-bucket.
  */
 struct session_id model_id(unsigned i);
 

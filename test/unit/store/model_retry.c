@@ -15,7 +15,6 @@ enum {
 /* What a step may change. */
 struct before {
 	struct model_session sessions[MODEL_SESSIONS];
-	struct model_object objects[MODEL_OBJECTS];
 	struct model_upload uploads[MODEL_UPLOADS];
 	size_t sessions_max;
 	size_t principal_sessions_max;
@@ -24,7 +23,6 @@ struct before {
 static void save(const struct model *m, struct before *ret)
 {
 	memcpy(ret->sessions, m->sessions, sizeof ret->sessions);
-	memcpy(ret->objects, m->objects, sizeof ret->objects);
 	memcpy(ret->uploads, m->uploads, sizeof ret->uploads);
 	ret->sessions_max = m->sessions_max;
 	ret->principal_sessions_max = m->principal_sessions_max;
@@ -36,7 +34,6 @@ static void undo(struct model *m, const struct before *was, const struct command
 	if (cmd->head.upload == NULL)
 		memcpy(m->uploads, was->uploads, sizeof m->uploads);
 	memcpy(m->sessions, was->sessions, sizeof m->sessions);
-	memcpy(m->objects, was->objects, sizeof m->objects);
 	m->sessions_max = was->sessions_max;
 	m->principal_sessions_max = was->principal_sessions_max;
 }
@@ -45,45 +42,34 @@ static void undo(struct model *m, const struct before *was, const struct command
 struct owner {
 	uint64_t born; /* 0: nothing */
 	const char *principal;
-	bool open; /* without a principal it is everybody's */
 };
 
-static struct owner owner_of(const struct model_session *sessions,
-                             const struct model_object *objects, const struct session_id *id)
+static struct owner owner_of(const struct model_session *sessions, const struct session_id *id)
 {
 	struct owner none = {.born = 0};
 
-	for (unsigned i = 0; i < MODEL_SESSIONS + MODEL_OBJECTS; i++) {
+	for (unsigned i = 0; i < MODEL_SESSIONS; i++) {
 		const struct session_id one = model_id(i);
-		const struct model_object *o;
 
 		if (memcmp(&one, id, sizeof one) != 0)
 			continue;
-		if (i < MODEL_SESSIONS)
-			return sessions[i].there
-			           ? (struct owner){sessions[i].born,
-			                            model_principals[sessions[i].principal], false}
-			           : none;
-		o = &objects[i - MODEL_SESSIONS];
-		return o->kind != MODEL_NOTHING
-		           ? (struct owner){o->born, model_principals[o->principal],
-		                            o->principal == 0}
-		           : none;
+		return sessions[i].there ? (struct owner){sessions[i].born,
+		                                          model_principals[sessions[i].principal]}
+		                         : none;
 	}
 	return none;
 }
 
 static bool permitted(const struct owner *o, const struct command_head *h)
 {
-	return o->born == 0 || o->open || (h->guards & GUARD_PRINCIPAL) == 0 ||
+	return o->born == 0 || (h->guards & GUARD_PRINCIPAL) == 0 ||
 	       (strlen(o->principal) == h->principal_len &&
 	        memcmp(o->principal, h->principal, h->principal_len) == 0);
 }
 
 static bool creates(const struct command *cmd)
 {
-	return cmd->type == COMMAND_CREATE || cmd->type == COMMAND_HANDLE_CREATE ||
-	       cmd->type == COMMAND_TASK_CREATE;
+	return cmd->type == COMMAND_CREATE;
 }
 
 /* Parts know themselves again: a name means nothing. */
@@ -94,8 +80,7 @@ static bool uploads(const struct command *cmd)
 
 static bool deletes(const struct command *cmd)
 {
-	return cmd->type == COMMAND_DELETE || cmd->type == COMMAND_HANDLE_DELETE ||
-	       cmd->type == COMMAND_TASK_DELETE;
+	return cmd->type == COMMAND_DELETE;
 }
 
 /* Everything that it asks for; of a create only for whom. */
@@ -103,8 +88,6 @@ static uint64_t body_of(const struct command *cmd)
 {
 	if (cmd->type == COMMAND_CREATE)
 		return chunk_checksum(cmd->attrs.principal, cmd->attrs.principal_len);
-	if (creates(cmd))
-		return chunk_checksum(cmd->fields.texts[0].at, cmd->fields.texts[0].len);
 	return chunk_checksum(cmd->body.at, cmd->body.left) + cmd->type + cmd->head.upload_sum;
 }
 
@@ -218,7 +201,7 @@ static void remember(struct model *m, const struct command *cmd, struct model_kn
 	            answer->result != RESULT_STALE_EPOCH && answer->result != RESULT_NO_UPLOAD &&
 	            answer->result != RESULT_UPLOAD_PARTS && !uploads(cmd);
 	if (now->name.sequence != 0)
-		now->born = owner_of(m->sessions, m->objects, &cmd->id).born;
+		now->born = owner_of(m->sessions, &cmd->id).born;
 }
 
 void model_named_step(struct model *m, struct buf *b, struct store_answer *ret)
@@ -243,7 +226,7 @@ void model_named_step(struct model *m, struct buf *b, struct store_answer *ret)
 	now.id = cmd.id;
 	now.creates = creates(&cmd) ? cmd.type : 0;
 	now.body = body_of(&cmd);
-	owner = owner_of(was.sessions, was.objects, &cmd.id);
+	owner = owner_of(was.sessions, &cmd.id);
 	if (answered(m, &cmd, &now, &owner, ret))
 		undo(m, &was, &cmd);
 	else

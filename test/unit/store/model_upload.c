@@ -8,7 +8,7 @@ enum { PARTS = 2 }; /* of the longest text here */
 
 static struct session_id id_of(unsigned at)
 {
-	return model_id(MODEL_SESSIONS + MODEL_OBJECTS + at);
+	return model_id(MODEL_SESSIONS + at);
 }
 
 void model_assert_text(const struct model_text *want, const uint8_t *bytes, size_t len)

@@ -140,7 +140,10 @@ TEST(what_is_no_backup_or_of_a_newer_release_is_told_apart)
 	buf_u8(&b, 0);
 	fault = refused(b.base, b.len, ST_MALFORMED);
 	assert_string_equal(fault.what, "something follows the end");
-	b.base[11] = 2;
+	b.base[11] = 1;
+	fault = refused(b.base, b.len, ST_UNSUPPORTED);
+	assert_non_null(strstr(fault.what, "older release"));
+	b.base[11] = 3;
 	fault = refused(b.base, b.len, ST_UNSUPPORTED);
 	assert_int_equal(fault.at, 8);
 	fault = refused((const uint8_t *)"root:x:0:0", 10, ST_MALFORMED);

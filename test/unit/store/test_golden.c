@@ -147,8 +147,6 @@ TEST(commands_have_the_bytes_of_before)
 }
 
 static const struct session_id upload_id = {.bytes = {0x9A, 0xBC}};
-static const struct session_id handle_id = {.bytes = {0x12, 0x34}};
-static const struct session_id task_id = {.bytes = {0x56, 0x78}};
 
 static struct bytes_view text(const char *t)
 {
@@ -157,7 +155,7 @@ static struct bytes_view text(const char *t)
 	return v;
 }
 
-/* The same for streams, questions, handles and tasks. */
+/* The same for streams and uploads. */
 static bool second_story(unsigned i, struct buf *b, const char **ret_name)
 {
 	const struct {
@@ -169,26 +167,6 @@ static bool second_story(unsigned i, struct buf *b, const char **ret_name)
 	    {"append", COMMAND_APPEND, &id, {{3, 8}, {text("event")}}},
 	    {"trim", COMMAND_TRIM, &id, {{4, 1}, {text("")}}},
 	    {"close", COMMAND_CLOSE, &id, {{4}, {text("")}}},
-	    {"ask", COMMAND_ASK, &id, {{3}, {text("what?"), text("token")}}},
-	    {"answer", COMMAND_ANSWER, &id, {{53 << 12}, {text("that")}}},
-	    {"dismiss", COMMAND_DISMISS, &id, {{9 << 12}, {text("")}}},
-	    {"handle-create",
-	     COMMAND_HANDLE_CREATE,
-	     &handle_id,
-	     {{60000}, {text("alice"), text("v")}}},
-	    {"handle-put", COMMAND_HANDLE_PUT, &handle_id, {{56}, {text("value")}}},
-	    {"handle-delete", COMMAND_HANDLE_DELETE, &other, {{0}, {text("")}}},
-	    {"task-create",
-	     COMMAND_TASK_CREATE,
-	     &task_id,
-	     {{77, 1, 60000}, {text("alice"), text("tool"), text("{}")}}},
-	    {"task-claim", COMMAND_TASK_CLAIM, &task_id, {{59 << FENCE_BITS, 78}, {text("")}}},
-	    {"task-update",
-	     COMMAND_TASK_UPDATE,
-	     &task_id,
-	     {{60 << FENCE_BITS, 2}, {text("done"), text("42")}}},
-	    {"task-cancel", COMMAND_TASK_CANCEL, &task_id, {{0}, {text("")}}},
-	    {"task-delete", COMMAND_TASK_DELETE, &other, {{0}, {text("")}}},
 	    {"upload", COMMAND_UPLOAD, &upload_id, {{UPLOAD_PART_BYTES + 5, 1}, {text("parts")}}},
 	    {"upload-delete", COMMAND_UPLOAD_DELETE, &other, {{0}, {text("")}}},
 	    {"append-upload", COMMAND_APPEND, &id, {{3, 8}, {text("")}}},
@@ -292,11 +270,8 @@ TEST(the_state_has_the_bytes_of_before_and_is_read)
 	static uint8_t bytes[1 << 16];
 	struct store *want = told_both();
 	struct archive_head head;
-	struct question_view question;
-	struct handle_view handle;
 	struct session_view view;
 	struct value_view value;
-	struct task_view task;
 	struct fault fault;
 	struct store *s;
 	struct buf b;
@@ -304,8 +279,8 @@ TEST(the_state_has_the_bytes_of_before_and_is_read)
 
 	buf_init(&b, SIZE_MAX);
 	assert_int_equal(archive_write(want, &from, &b), ST_OK);
-	assert_golden("session-backup.v1", &b);
-	n = read_file("session-backup.v1", bytes, sizeof bytes);
+	assert_golden("session-backup.v2", &b);
+	n = read_file("session-backup.v2", bytes, sizeof bytes);
 	assert_int_equal(store_new(&s), ST_OK);
 	assert_int_equal(archive_restore(bytes, n, s, &head, &fault), ST_OK);
 	assert_true(store_digest(s) == store_digest(want));
@@ -314,13 +289,6 @@ TEST(the_state_has_the_bytes_of_before_and_is_read)
 	            view.ttl_ms == 60000 && view.created_ms == 1800000000001);
 	assert_int_equal(store_value_view(s, &id, (const uint8_t *)"key", 3, &value), ST_OK);
 	assert_true(value.revision == 31);
-	assert_int_equal(store_task(s, &task_id, &task), ST_OK);
-	assert_true(task.state == TASK_COMPLETED && task.epoch == 60 << FENCE_BITS &&
-	            task.result.len == 2);
-	assert_int_equal(store_handle(s, &handle_id, &handle), ST_OK);
-	assert_true(handle.revision == 57 && handle.value.len == 5);
-	assert_int_equal(pending_get(store_pending(s, &id), 53 << 12, &question), ST_OK);
-	assert_true(question.answered && question.answer_len == 4);
 	assert_int_equal(streams_count(store_streams(s, &id)), 1);
 	buf_close(&b);
 	store_free(want);

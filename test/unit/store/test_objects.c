@@ -1,4 +1,4 @@
-/* Streams, questions, handles and tasks through commands; and everything at once through images. */
+/* Event stream commands, and snapshots taken during random command sequences. */
 #include "store/objects.h"
 
 #include <stdlib.h>
@@ -191,11 +191,11 @@ static void add_content(void *arg, const struct session_id *id, uint64_t content
 	*sum += content * (2U * id->bytes[10] + 1);
 }
 
-static uint64_t content_of(const struct store *s, enum content_kind kind)
+static uint64_t content_of(const struct store *s)
 {
 	uint64_t sum = 0;
 
-	(void)content_page(s, kind, NULL, SIZE_MAX, add_content, &sum);
+	(void)content_page(s, NULL, SIZE_MAX, add_content, &sum);
 	return sum;
 }
 
@@ -206,7 +206,7 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 	const struct session_attrs alices = {.principal = (const uint8_t *)"alice",
 	                                     .principal_len = 5};
 	const struct command_fields event = {.numbers = {3, 0}, .texts = {text("event")}};
-	const struct command_fields question = {.numbers = {3}, .texts = {text("what?")}};
+	const struct command_fields other = {.numbers = {4}, .texts = {text("what?")}};
 	const struct command_fields trim = {.numbers = {3, 1}};
 	struct store *a = founded();
 	struct store *b = founded();
@@ -218,26 +218,26 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 	assert_int_equal(create(a, 1, &plain).result, RESULT_OK);
 	assert_int_equal(mark(b).result, RESULT_OK);
 	assert_int_equal(create(b, 1, &owned).result, RESULT_OK);
-	assert_true(content_of(a, CONTENT_SESSIONS) == content_of(b, CONTENT_SESSIONS));
+	assert_true(content_of(a) == content_of(b));
 	for (i = 0; i < 2; i++) {
 		assert_int_equal(run(a, COMMAND_APPEND, 1, event).result, RESULT_OK);
 		assert_int_equal(run(b, COMMAND_APPEND, 1, event).result, RESULT_OK);
 	}
-	assert_int_equal(run(a, COMMAND_ASK, 1, question).result, RESULT_OK);
-	assert_int_equal(run(b, COMMAND_ASK, 1, question).result, RESULT_OK);
-	assert_true(content_of(a, CONTENT_SESSIONS) == content_of(b, CONTENT_SESSIONS));
+	assert_int_equal(run(a, COMMAND_APPEND, 1, other).result, RESULT_OK);
+	assert_int_equal(run(b, COMMAND_APPEND, 1, other).result, RESULT_OK);
+	assert_true(content_of(a) == content_of(b));
 	/* Each of these is a difference. */
-	seen[0] = content_of(a, CONTENT_SESSIONS);
+	seen[0] = content_of(a);
 	assert_int_equal(run(a, COMMAND_TRIM, 1, trim).result, RESULT_OK);
-	seen[1] = content_of(a, CONTENT_SESSIONS);
+	seen[1] = content_of(a);
 	assert_int_equal(run(a, COMMAND_APPEND, 1, event).result, RESULT_OK);
-	seen[2] = content_of(a, CONTENT_SESSIONS);
-	assert_int_equal(run(a, COMMAND_ASK, 1, question).result, RESULT_OK);
-	seen[3] = content_of(a, CONTENT_SESSIONS);
+	seen[2] = content_of(a);
+	assert_int_equal(run(a, COMMAND_APPEND, 1, other).result, RESULT_OK);
+	seen[3] = content_of(a);
 	assert_int_equal(create(a, 3, &mortal).result, RESULT_OK);
-	seen[4] = content_of(a, CONTENT_SESSIONS);
+	seen[4] = content_of(a);
 	assert_int_equal(create(b, 3, &alices).result, RESULT_OK);
-	seen[5] = content_of(b, CONTENT_SESSIONS);
+	seen[5] = content_of(b);
 	for (i = 0; i < 6; i++) {
 		for (k = 0; k < i; k++)
 			assert_true(seen[i] != seen[k]);
@@ -246,7 +246,7 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 	store_free(b);
 }
 
-TEST(the_limits_of_streams_and_questions_have_names)
+TEST(the_limits_of_streams_have_names)
 {
 	static uint8_t bytes[TEXT_BYTES_MAX + 1];
 	const struct bytes_view longer = {bytes, sizeof bytes};
@@ -272,168 +272,6 @@ TEST(the_limits_of_streams_and_questions_have_names)
 	for (f.numbers[0] = 2; run(s, COMMAND_APPEND, 1, f).result == RESULT_OK;)
 		;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_SESSION_LIMIT);
-	assert_int_equal(create(s, 2, &plain).result, RESULT_OK);
-	f.texts[0] = longer;
-	assert_int_equal(run(s, COMMAND_ASK, 2, f).result, RESULT_QUESTION_LIMIT);
-	f.texts[0].len = 3;
-	for (i = 0; i < PENDING_MAX; i++)
-		assert_int_equal(run(s, COMMAND_ASK, 2, f).result, RESULT_OK);
-	assert_int_equal(run(s, COMMAND_ASK, 2, f).result, RESULT_QUESTIONS_LIMIT);
-	store_free(s);
-}
-
-TEST(a_question_is_answered_once)
-{
-	struct command_fields f = {.numbers = {1}, .texts = {text("what?"), text("token")}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
-	struct question_view q;
-	struct session_view view;
-	uint64_t first;
-	uint64_t second;
-
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
-	assert_int_equal(run(s, COMMAND_ANSWER, 1, f).result, RESULT_NO_QUESTION);
-	first = run(s, COMMAND_ASK, 1, f).detail;
-	second = run(s, COMMAND_ASK, 1, f).detail;
-	assert_true(first != 0 && first < second);
-	f.numbers[0] = first;
-	f.texts[0] = text("that");
-	assert_int_equal(run(s, COMMAND_ANSWER, 1, f).result, RESULT_OK);
-	assert_int_equal(store_get(s, &id, &view), ST_OK);
-	assert_true(view.active_ms == 2000);
-	f.texts[0] = text("no, this");
-	assert_int_equal(run(s, COMMAND_ANSWER, 1, f).result, RESULT_ANSWERED);
-	assert_int_equal(pending_get(store_pending(s, &id), first, &q), ST_OK);
-	assert_true(q.answered && q.answer_len == 4);
-	assert_int_equal(run(s, COMMAND_DISMISS, 1, f).result, RESULT_OK);
-	assert_int_equal(run(s, COMMAND_DISMISS, 1, f).result, RESULT_NO_QUESTION);
-	f.numbers[0] = second;
-	assert_int_equal(run(s, COMMAND_DISMISS, 1, f).result, RESULT_OK);
-	assert_null(store_pending(s, &id));
-	store_free(s);
-}
-
-TEST(questions_of_one_log_entry_have_ids_of_their_own)
-{
-	const struct command_fields f = {.numbers = {1}, .texts = {text("what?"), text("")}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
-	struct store_answer answers[3];
-	struct command_head h;
-	struct buf result;
-	struct buf b;
-	unsigned i;
-
-	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
-	buf_init(&b, COMMAND_MAX);
-	buf_init(&result, STORE_RESULT_MAX);
-	for (i = 0; i < 3; i++) {
-		h = head_at(5);
-		buf_reset(&b);
-		buf_reset(&result);
-		command_fields(&b, &h, COMMAND_ASK, &id, &f);
-		assert_int_equal(store_apply(s, 9, b.base, b.len, &result), ST_OK);
-		assert_int_equal(store_result_decode(result.base, result.len, &answers[i]), ST_OK);
-		assert_true(i == 0 || answers[i].detail > answers[i - 1].detail);
-	}
-	assert_int_equal(pending_count(store_pending(s, &id)), 3);
-	buf_close(&b);
-	buf_close(&result);
-	store_free(s);
-}
-
-TEST(a_handle_is_its_principals_and_expires)
-{
-	struct command_fields f = {.numbers = {500}, .texts = {text("alice"), text("value")}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
-	struct command_head h = head_at(2100);
-	struct expiry_scan scan = {0, 0};
-	struct store_answer answer;
-	struct handle_view view;
-	struct expiry list[2];
-	struct buf b;
-
-	answer = run(s, COMMAND_HANDLE_CREATE, 1, f);
-	assert_int_equal(answer.result, RESULT_OK);
-	assert_int_equal(run(s, COMMAND_HANDLE_CREATE, 1, f).result, RESULT_EXISTS);
-	assert_int_equal(create(s, 1, &plain).result, RESULT_EXISTS);
-	assert_int_equal(store_count(s), 0);
-	f.numbers[0] = answer.revision + 1;
-	f.texts[0] = text("other");
-	assert_int_equal(run(s, COMMAND_HANDLE_PUT, 1, f).result, RESULT_CONFLICT);
-	f.numbers[0] = answer.revision;
-	h.guards = GUARD_PRINCIPAL;
-	h.principal = (const uint8_t *)"bob";
-	h.principal_len = 3;
-	assert_int_equal(run_head(s, &h, COMMAND_HANDLE_PUT, 1, &f).result, RESULT_PRINCIPAL);
-	h.origin.seq = ++steps_seq;
-	h.principal = (const uint8_t *)"alice";
-	h.principal_len = 5;
-	assert_int_equal(run_head(s, &h, COMMAND_HANDLE_PUT, 1, &f).result, RESULT_OK);
-	assert_int_equal(store_handle(s, &id, &view), ST_OK);
-	assert_memory_equal(view.value.at, "other", 5);
-	/* Use lengthens its life. */
-	h = head_at(2300);
-	buf_init(&b, COMMAND_MAX);
-	command_touch(&b, &h, &id, 1);
-	assert_true(apply(s, &b).detail == 1);
-	assert_int_equal(store_expired(s, &scan, 2799, SIZE_MAX, list, 2), 0);
-	assert_int_equal(store_expired(s, &scan, 2800, SIZE_MAX, list, 2), 1);
-	h = head_at(2800);
-	command_expire(&b, &h, list, 1);
-	assert_true(apply(s, &b).detail == 1);
-	assert_int_equal(store_handle(s, &id, &view), ST_NOT_FOUND);
-	assert_int_equal(store_bytes(s), 0);
-	assert_int_equal(run(s, COMMAND_HANDLE_DELETE, 1, f).result, RESULT_NOT_FOUND);
-	buf_close(&b);
-	store_free(s);
-}
-
-static void take_task(void *arg, const struct task_view *task)
-{
-	*(struct task_view *)arg = *task;
-}
-
-TEST(a_task_is_finished_once_by_its_owner_of_the_day)
-{
-	struct command_fields f = {.numbers = {11, TASK_ORPHAN_CLAIM, 0},
-	                           .texts = {text("alice"), text("tool"), text("{}")}};
-	struct store *s = founded();
-	const struct session_id id = id_of(1);
-	struct store_answer answer;
-	struct task_view view;
-	uint64_t first;
-	uint64_t second;
-
-	first = run(s, COMMAND_TASK_CREATE, 1, f).epoch;
-	assert_int_equal(store_task_page(s, NULL, 10, take_task, &view), 1);
-	assert_true(view.owner == 11 && view.state == TASK_WORKING);
-	f = (struct command_fields){.numbers = {first, 12}};
-	second = run(s, COMMAND_TASK_CLAIM, 1, f).epoch;
-	assert_true(second > first);
-	answer = run(s, COMMAND_TASK_CLAIM, 1, f);
-	assert_int_equal(answer.result, RESULT_STALE_EPOCH);
-	assert_true(answer.epoch == second);
-	/* The earlier owner is not dead after all, but too late. */
-	f = (struct command_fields){.numbers = {first, TASK_COMPLETED},
-	                            .texts = {text(""), text("1")}};
-	assert_int_equal(run(s, COMMAND_TASK_UPDATE, 1, f).result, RESULT_STALE_EPOCH);
-	f.numbers[0] = second;
-	f.numbers[1] = TASK_WORKING;
-	assert_int_equal(run(s, COMMAND_TASK_UPDATE, 1, f).result, RESULT_TASK_STATE);
-	f.numbers[1] = UINT64_MAX;
-	assert_int_equal(run(s, COMMAND_TASK_UPDATE, 1, f).result, RESULT_TASK_STATE);
-	f.numbers[1] = TASK_COMPLETED;
-	assert_int_equal(run(s, COMMAND_TASK_UPDATE, 1, f).result, RESULT_OK);
-	assert_int_equal(run(s, COMMAND_TASK_UPDATE, 1, f).result, RESULT_FINISHED);
-	assert_int_equal(run(s, COMMAND_TASK_CANCEL, 1, f).result, RESULT_FINISHED);
-	assert_int_equal(store_task(s, &id, &view), ST_OK);
-	assert_true(view.state == TASK_COMPLETED && view.result.len == 1);
-	assert_int_equal(run(s, COMMAND_TASK_CANCEL, 2, f).result, RESULT_NOT_FOUND);
-	assert_int_equal(run(s, COMMAND_TASK_DELETE, 1, f).result, RESULT_OK);
-	assert_int_equal(store_bytes(s), 0);
 	store_free(s);
 }
 
@@ -446,23 +284,17 @@ static uint64_t pick(struct prng *prng, uint64_t n)
 	return prng_next(prng) % n;
 }
 
-static void random_command(struct prng *prng, const struct store *s, uint64_t index, struct buf *b)
+static void random_command(struct prng *prng, uint64_t index, struct buf *b)
 {
 	static const uint8_t bytes[64] = "some bytes for all of them";
-	static const enum command_type types[] = {
-	    COMMAND_APPEND,        COMMAND_APPEND,      COMMAND_TRIM,          COMMAND_CLOSE,
-	    COMMAND_ASK,           COMMAND_ASK,         COMMAND_ANSWER,        COMMAND_DISMISS,
-	    COMMAND_HANDLE_CREATE, COMMAND_HANDLE_PUT,  COMMAND_HANDLE_DELETE, COMMAND_TASK_CREATE,
-	    COMMAND_TASK_UPDATE,   COMMAND_TASK_CANCEL, COMMAND_TASK_CLAIM,    COMMAND_TASK_DELETE};
+	static const enum command_type types[] = {COMMAND_APPEND, COMMAND_APPEND, COMMAND_TRIM,
+	                                          COMMAND_CLOSE};
 	const struct command_head h = {.origin = {1, index}, .now_ms = (int64_t)index};
 	const struct session_id id = id_of((unsigned)pick(prng, OBJECTS));
 	struct command_fields f = {.numbers = {pick(prng, 4), pick(prng, 4), pick(prng, 50)}};
 	struct expiry expiry = {id, (int64_t)(index - pick(prng, 80)), index - pick(prng, 80)};
-	struct task_view task;
 	unsigned i;
 
-	if (pick(prng, 4) > 0 && store_task(s, &id, &task) == ST_OK)
-		f.numbers[0] = task.epoch;
 	for (i = 0; i < COMMAND_TEXTS; i++)
 		f.texts[i] = (struct bytes_view){bytes, pick(prng, sizeof bytes)};
 	switch (pick(prng, 8)) {
@@ -546,7 +378,7 @@ static unsigned soup(uint64_t seed)
 		struct buf b;
 
 		buf_init(&b, COMMAND_MAX);
-		random_command(&prng, s, i, &b);
+		random_command(&prng, i, &b);
 		if (i % 100 == 0) {
 			copy = copied(s, &b);
 			assert_same(s, copy);
@@ -582,11 +414,7 @@ int main(void)
 	    cmocka_unit_test(a_stream_that_is_opened_anew_never_shows_its_numbers_again),
 	    cmocka_unit_test(a_stream_that_is_opened_anew_goes_on_behind_the_closed_one),
 	    cmocka_unit_test(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not),
-	    cmocka_unit_test(the_limits_of_streams_and_questions_have_names),
-	    cmocka_unit_test(a_question_is_answered_once),
-	    cmocka_unit_test(questions_of_one_log_entry_have_ids_of_their_own),
-	    cmocka_unit_test(a_handle_is_its_principals_and_expires),
-	    cmocka_unit_test(a_task_is_finished_once_by_its_owner_of_the_day),
+	    cmocka_unit_test(the_limits_of_streams_have_names),
 	    cmocka_unit_test(random_commands_of_all_kinds_survive_images),
 	};
 

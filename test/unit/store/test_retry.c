@@ -277,68 +277,6 @@ TEST(a_delete_that_is_sent_again_deletes_nothing_more)
 	store_free(s);
 }
 
-TEST(handles_and_tasks_remember_too)
-{
-	const struct command_fields set = {.texts = {{(const uint8_t *)"new", 3}}};
-	struct store *s = founded();
-	struct command_head h = with_id("sixteen bytes...");
-	const struct session_id id = id_of(1);
-	struct handle_view view;
-	uint64_t first = 0;
-	struct buf b;
-	unsigned i;
-
-	buf_init(&b, COMMAND_MAX);
-	command_fields(&b, &h, COMMAND_HANDLE_CREATE, &id, &(struct command_fields){{0}, {{0}}});
-	assert_int_equal(apply(s, &b).result, RESULT_OK);
-	for (i = 0; i < 3; i++) {
-		struct store_answer answer;
-
-		h = with_sequence(1);
-		command_fields(&b, &h, COMMAND_HANDLE_PUT, &id, &set);
-		answer = apply(s, &b);
-		assert_int_equal(answer.result, RESULT_OK);
-		assert_true(i == 0 || answer.revision == first);
-		first = answer.revision;
-	}
-	assert_int_equal(store_handle(s, &id, &view), ST_OK);
-	assert_true(view.revision == first);
-	buf_close(&b);
-	store_free(s);
-}
-
-/* What is remembered of commands may exceed the limit, and so may a word about how a task ended:
- * otherwise the work of a lost node would never end. */
-TEST(a_task_ends_in_a_full_store)
-{
-	struct command_fields f = {.numbers = {11}};
-	const struct session_id id = id_of(1);
-	struct store *s = founded();
-	struct command_head h = head_at(1000);
-	struct buf b;
-
-	buf_init(&b, COMMAND_MAX);
-	command_fields(&b, &h, COMMAND_TASK_CREATE, &id, &f);
-	f.numbers[0] = apply(s, &b).epoch;
-	h = head_at(1000);
-	command_limits(&b, &h, &(struct store_limits){.bytes = store_bytes(s)});
-	assert_int_equal(apply(s, &b).result, RESULT_OK);
-	f.numbers[1] = TASK_INPUT_REQUIRED;
-	h = with_sequence(1);
-	command_fields(&b, &h, COMMAND_TASK_UPDATE, &id, &f);
-	assert_int_equal(apply(s, &b).result, RESULT_OK);
-	f.texts[0] = (struct bytes_view){(const uint8_t *)"why", 3};
-	h = with_sequence(2);
-	command_fields(&b, &h, COMMAND_TASK_UPDATE, &id, &f);
-	assert_int_equal(apply(s, &b).result, RESULT_STORE_LIMIT);
-	f.numbers[1] = TASK_FAILED;
-	h = with_sequence(3);
-	command_fields(&b, &h, COMMAND_TASK_UPDATE, &id, &f);
-	assert_int_equal(apply(s, &b).result, RESULT_OK);
-	buf_close(&b);
-	store_free(s);
-}
-
 /* Whoever loads the state knows the same. */
 TEST(what_is_remembered_is_part_of_the_state)
 {
@@ -426,8 +364,6 @@ int main(void)
 	    cmocka_unit_test(a_refusal_is_remembered_but_not_that_of_a_stranger),
 	    cmocka_unit_test(an_owner_of_the_past_spoils_no_number),
 	    cmocka_unit_test(a_delete_that_is_sent_again_deletes_nothing_more),
-	    cmocka_unit_test(handles_and_tasks_remember_too),
-	    cmocka_unit_test(a_task_ends_in_a_full_store),
 	    cmocka_unit_test(what_is_remembered_is_part_of_the_state),
 	    cmocka_unit_test(a_snapshotter_whose_ids_are_not_in_the_order_of_their_time_is_refused),
 	};

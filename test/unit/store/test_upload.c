@@ -346,36 +346,14 @@ TEST(a_session_has_room_for_twenty_snapshots)
 static void fill(struct store *s, const uint8_t *text, size_t len)
 {
 	const struct session_id id = id_of(UPLOAD);
-	static const struct {
-		enum command_type type;
-		unsigned number;
-	} places[] = {{COMMAND_APPEND, 1},        {COMMAND_ASK, 1},        {COMMAND_ANSWER, 1},
-	              {COMMAND_HANDLE_CREATE, 2}, {COMMAND_HANDLE_PUT, 2}, {COMMAND_TASK_CREATE, 3},
-	              {COMMAND_TASK_UPDATE, 3}};
 	struct command_head h = taking(&id, text, len);
-	struct store_answer answer;
-	uint64_t question = 0;
-	uint64_t epoch = 0;
 
 	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
 	upload(s, UPLOAD, text, len);
 	assert_int_equal(put_text(s, &h, 1, "k").result, RESULT_OK);
-	for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-		struct command_fields f = {.numbers = {0}};
-
-		if (places[i].type == COMMAND_ANSWER)
-			f.numbers[0] = question;
-		if (places[i].type == COMMAND_TASK_UPDATE) {
-			f.numbers[0] = epoch;
-			f.numbers[1] = TASK_COMPLETED;
-		}
-		upload(s, UPLOAD, text, len);
-		h = taking(&id, text, len);
-		answer = run_head(s, &h, places[i].type, places[i].number, &f);
-		assert_int_equal(answer.result, RESULT_OK);
-		question = places[i].type == COMMAND_ASK ? answer.detail : question;
-		epoch = places[i].type == COMMAND_TASK_CREATE ? answer.epoch : epoch;
-	}
+	upload(s, UPLOAD, text, len);
+	h = taking(&id, text, len);
+	assert_int_equal(run_head(s, &h, COMMAND_APPEND, 1, &none).result, RESULT_OK);
 }
 
 static void assert_text(const uint8_t *at, size_t at_len, const uint8_t *text, size_t len)
@@ -395,25 +373,12 @@ static bool compare_event(void *arg, const struct event_view *event)
 static void assert_filled(const struct store *s, const uint8_t *text, size_t len)
 {
 	const struct session_id session = id_of(1);
-	const struct session_id handle = id_of(2);
-	const struct session_id task = id_of(3);
 	struct bytes_view want = {text, len};
-	struct question_view q;
-	struct handle_view h;
-	struct task_view t;
 	uint64_t first;
 
 	assert_true(has(s, 1, "k", text, len));
 	assert_int_equal(
 	    streams_replay(store_streams(s, &session), 0, 0, compare_event, &want, &first), ST_OK);
-	pending_at(store_pending(s, &session), 0, &q);
-	assert_text(q.question, q.question_len, text, len);
-	assert_text(q.answer, q.answer_len, text, len);
-	assert_int_equal(store_handle(s, &handle, &h), ST_OK);
-	assert_text(h.value.at, h.value.len, text, len);
-	assert_int_equal(store_task(s, &task, &t), ST_OK);
-	assert_text(t.arguments.at, t.arguments.len, text, len);
-	assert_text(t.result.at, t.result.len, text, len);
 	assert_whole(s);
 }
 
@@ -447,6 +412,8 @@ static struct store *loaded(struct image *im, struct buf *b, size_t *steps)
 
 TEST(every_text_may_be_large_and_images_have_it_as_it_was)
 {
+	const struct session_id id = id_of(1);
+	struct command_head h;
 	const size_t len = 3 * IMAGE_STEP_BYTES + 1;
 	uint8_t *text = text_of(len, 1);
 	struct store *s = founded();
@@ -461,20 +428,11 @@ TEST(every_text_may_be_large_and_images_have_it_as_it_was)
 	assert_int_equal(image_begin(s, &im), ST_OK);
 	/* What changes or goes costs no copy of what it was. */
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 0).result, RESULT_OK);
-	for (unsigned i = 1; i < 4; i++) {
-		const struct command_head h = head_at(3000);
-		const enum command_type types[] = {COMMAND_DELETE, COMMAND_HANDLE_DELETE,
-		                                   COMMAND_TASK_DELETE};
-		const struct session_id id = id_of(i);
-
-		buf_init(&b, COMMAND_MAX);
-		if (i == 1)
-			command_delete(&b, &h, &id);
-		else
-			command_fields(&b, &h, types[i - 1], &id, &none);
-		assert_int_equal(apply(s, &b).result, RESULT_OK);
-		buf_close(&b);
-	}
+	h = head_at(3000);
+	buf_init(&b, COMMAND_MAX);
+	command_delete(&b, &h, &id);
+	assert_int_equal(apply(s, &b).result, RESULT_OK);
+	buf_close(&b);
 	assert_true(image_kept_bytes(im) < TEXT_BYTES_MAX);
 	buf_init(&b, SIZE_MAX);
 	copy = loaded(im, &b, &steps);
