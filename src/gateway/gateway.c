@@ -136,7 +136,7 @@ static int64_t on_server_time(void *arg)
 
 /* --- Its life --------------------------------------------------------------------------------- */
 
-static bool mcp_knows_tools(const void *arg)
+bool mcp_knows_tools(const void *arg)
 {
 	const struct mcp *m = arg;
 

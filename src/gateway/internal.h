@@ -336,6 +336,9 @@ struct session_id placement_common_seat(const struct mcp *m, const char *name);
 void placement_tick(struct mcp *m);
 void placement_close_all(struct mcp *m);
 
+/* Return true once the upstream catalog is available on this node. arg is the struct mcp. */
+bool mcp_knows_tools(const void *arg);
+
 /* Why a node that serves only just now cannot: !mcp_knows_tools(). */
 #define MCP_READS_TOOLS "what MCP servers offer is being read: try again"
 
