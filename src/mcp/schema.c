@@ -244,30 +244,52 @@ bool check_charge(struct check *c, size_t work)
 
 struct match_progress {
 	struct check *check;
-	size_t position;         /* in the subject, at the previous callout */
+	const char *pattern;
+	size_t position;         /* in the subject, charged up to here by the previous callout */
 	uint32_t backreferences; /* nonzero if the pattern has any */
 };
+
+/* The n of a pattern item that ends in {n}, {n,} or {n,m}, otherwise 0. A repeated group counts as
+ * 0, because the items inside it are charged on every iteration. */
+static size_t minimum_repeats(const char *item, size_t len)
+{
+	if (len > 0 && (item[len - 1] == '?' || item[len - 1] == '+'))
+		len--;
+	if (len == 0 || item[0] == ')' || item[--len] != '}')
+		return 0;
+	while (len > 0 && item[len - 1] != '{')
+		len--;
+	return len == 0 ? 0 : strtoul(item + len, NULL, 10);
+}
 
 /* PCRE2 calls this before each pattern item. Its own match limit is not enough: it restarts at
  * every start position and does not count the characters that a repeat consumes. */
 static int charge_pattern_item(pcre2_callout_block *block, void *arg)
 {
 	struct match_progress *p = arg;
-	size_t work = WORK_PER_PATTERN_ITEM;
+	const size_t remaining = block->subject_length - block->current_position;
+	const size_t repeats =
+	    minimum_repeats(p->pattern + block->pattern_position, block->next_item_length);
+	/* A repeat that falls short of its minimum fails without another callout. */
+	const size_t prepaid = repeats < remaining ? repeats : remaining;
+	size_t work = WORK_PER_PATTERN_ITEM + prepaid;
 
 	if (block->current_position > p->position)
 		work += block->current_position - p->position;
-	p->position = block->current_position;
+	p->position = block->current_position + prepaid;
 	/* A failing backreference compares captured text without advancing. */
 	for (size_t i = 1; i <= p->backreferences && i < block->capture_top; i++)
-		work += block->offset_vector[2 * i + 1] - block->offset_vector[2 * i];
+		work +=
+		    (1 + prepaid) * (block->offset_vector[2 * i + 1] - block->offset_vector[2 * i]);
 	return check_charge(p->check, work) ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
-static bool match_pattern(struct check *c, const pcre2_code *code, const char *text, size_t len)
+static bool match_pattern(struct check *c, const struct pattern *pattern, const char *text,
+                          size_t len)
 {
 	const struct schema *s = c->schema;
-	struct match_progress progress = {.check = c};
+	const pcre2_code *code = pattern->code;
+	struct match_progress progress = {.check = c, .pattern = pattern->text};
 	int result;
 
 	if (!check_charge(c, CHECK_WORK_PER_VALUE + len))
@@ -287,7 +309,7 @@ bool check_pattern(struct check *c, const char *pattern, const char *text, size_
 
 	for (size_t i = 0; i < s->n_patterns; i++) {
 		if (strcmp(s->patterns[i].text, pattern) == 0)
-			return match_pattern(c, s->patterns[i].code, text, len);
+			return match_pattern(c, &s->patterns[i], text, len);
 	}
 	return true; /* where no pattern belongs */
 }

@@ -140,16 +140,18 @@ def test_schema_validation_is_bounded():
     """expensive validation is rejected, and linear validation of a large argument succeeds"""
     properties = {"email": {"pattern": r"\S+@\S+\.\S+"}, "emails": {"items": {"$ref": "#/properties/email"}},
                   "unique": {"uniqueItems": True}, "rescan": {"allOf": [{"minLength": 1}] * 1000},
+                  "hex": {"pattern": "[0-9a-f]{512}"}, "lazy": {"pattern": r"\w{512,600}?"},
                   "blob": {"pattern": "^[A-Za-z0-9+/]*=*$", "minLength": 1}}
     tool = {"description": "t", "inputSchema": {"type": "object", "properties": properties},
             "annotations": {"readOnlyHint": True}, "command": ["sh", "-c", "cat >/dev/null; echo ran"]}
     hostile = {"unique": [[0] * 200 + [i] for i in range(400)], "rescan": "a" * 100000,
+               "hex": ("a" * 511 + " ") * 200, "lazy": ("a" * 511 + " ") * 200,
                "emails": ["a" * 200 + " a@b.c"] * 1000, "email": ("a" * 40000 + " ") * 10 + "@."}
     with Cluster() as c:
         c.serve({"t": tool})
         for name, value in hostile.items():
             assert "exceeded its work limit" in str(c.call("t", **{name: value})), name
-        reply = c.call("t", blob="A" * 4000000, emails=["ada@example.com"] * 1000, unique=list(range(400)))
+        reply = c.call("t", blob="A" * 4000000, hex="a" * 512, emails=["ada@example.com"] * 1000, unique=list(range(400)))
         assert reply["result"]["content"][0]["text"] == "ran", reply
 
 
