@@ -365,7 +365,7 @@ const struct offer *catalog_match_within(const struct catalog *c, const char *ur
 
 	if (len > CATALOG_URI_MAX)
 		return NULL;
-	for (size_t i = 0; i<s->n && * budget> 0; i++) {
+	for (size_t i = 0; i < s->n && *budget != 0; i++) {
 		const char *pattern = s->items[i]->name;
 		const size_t prefix = literal_length(pattern);
 		const bool candidate = strncmp(pattern, uri, prefix) == 0;
