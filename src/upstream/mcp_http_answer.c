@@ -206,14 +206,25 @@ static bool has_forgotten(const struct mcp_http *h, unsigned code, const char *s
 	         (strcasestr(said, "session") != NULL || strcasestr(said, "initialized") != NULL)));
 }
 
-/* A tool's own error may mention a session too. Only the 404 of the specification and the wording
- * of the SDKs show that the transport rejected the request before dispatching it. */
-static bool is_session_rejection(unsigned code, const char *message)
+/* Whether the transport rejected the request before dispatching it. Only the 404 of the
+ * specification and the exact wording of the SDKs show that. A response that carries the ID of a
+ * mutating call may come from the tool, whatever its status and text. */
+static bool is_session_rejection(const struct http_message *m, const json_t *body,
+                                 const char *message)
 {
-	return code == 404 ||
-	       (message != NULL && (strcasestr(message, "no valid session id") != NULL ||
-	                            strcasestr(message, "invalid or missing session id") != NULL ||
-	                            strcasestr(message, "server not initialized") != NULL));
+	static const char prefix[] = "Bad Request: ";
+
+	if (m->changes && (uint64_t)json_integer_value(json_object_get(body, "id")) == m->request)
+		return false;
+	if (m->code == 404)
+		return true;
+	if (message == NULL)
+		return false;
+	if (strncasecmp(message, prefix, sizeof prefix - 1) == 0)
+		message += sizeof prefix - 1;
+	return strcasecmp(message, "No valid session ID provided") == 0 ||
+	       strcasecmp(message, "Invalid or missing session ID") == 0 ||
+	       strcasecmp(message, "Server not initialized") == 0;
 }
 
 /* Whether a mutating call may have run although its HTTP status is not 2xx. This includes 503,
@@ -267,7 +278,7 @@ static void take_refusal(struct mcp_http *h, struct http_message *m)
 
 	explain(m->code, why);
 	if (has_forgotten(h, m->code, said)) {
-		http_end(h, is_session_rejection(m->code, said) ? m : NULL,
+		http_end(h, is_session_rejection(m, root, said) ? m : NULL,
 		         "it does not know this session any more");
 	} else if (may_be_old(h, m, json_integer_value(json_object_get(error, "code")))) {
 		(void)snprintf(h->refusal, sizeof h->refusal, "HTTP %u: %.400s", m->code,

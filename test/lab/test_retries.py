@@ -41,6 +41,9 @@ class FaultyHandler(Handler):
         elif fault == "503 and session loss":
             self.server.sessions.clear()
             self.tell(503)
+        elif fault.endswith("with ID"):
+            self.tell(int(fault[:3]), {"jsonrpc": "2.0", "id": message["id"],
+                                       "error": {"code": -32603, "message": "Server not initialized"}})
         else:
             status, _, text = fault.partition(" ")
             self.tell(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
@@ -56,11 +59,12 @@ def faulty_server():
 def test_upstream_failures():
     """a mutating call is resent to an HTTP upstream only if the upstream did not run it"""
     ambiguous = ("500", "502", "503", "503 backend reset", "504", "301", "302", "303", "disconnect",
-                 "unusable event ID", "400 the browser session crashed")
+                 "unusable event ID", "400 the browser session crashed", "400 mail server not initialized",
+                 "400 with ID", "404 with ID")
     rejected = ("307", "308", "401", "404", "400 Bad Request: No valid session ID provided")
     cases = [*(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
              *(("remember", fault, 2, "resent") for fault in rejected),
-             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect")),
+             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect", "404 with ID")),
              ("remember", "429", 1, "HTTP 429"), ("remember", "crash", 1, UNKNOWN)]
     wrong = []
     with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
