@@ -113,6 +113,17 @@ static void tell_head(const struct http_client_ops *ops, const struct exchange *
 	ops->head(x->arg, x->name, &head);
 }
 
+/* NULL if the transfer succeeded. */
+static const char *failure_text(const struct exchange *x)
+{
+	if (x->result == CURLE_OK)
+		return NULL;
+	/* A reused connection was lost, and on_again() kept libcurl from resending the request. */
+	if (x->result == CURLE_SEND_FAIL_REWIND)
+		return "the connection was closed before a response arrived";
+	return x->why[0] != '\0' ? x->why : curl_easy_strerror(x->result);
+}
+
 /* It is gone when it is over. */
 static void tell(struct exchange *x)
 {
@@ -127,11 +138,7 @@ static void tell(struct exchange *x)
 		ops.body(x->arg, x->name, body.base, body.len);
 	buf_close(&body);
 	if (x->over && x->arg != NULL)
-		ops.over(x->arg, x->name,
-		         x->result == CURLE_OK ? NULL
-		         : x->why[0] != '\0'   ? x->why
-		                               : curl_easy_strerror(x->result),
-		         number(x, CURLINFO_REQUEST_SIZE) > 0);
+		ops.over(x->arg, x->name, failure_text(x), number(x, CURLINFO_REQUEST_SIZE) > 0);
 	if (x->over)
 		exchange_free(x);
 }

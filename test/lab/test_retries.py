@@ -72,7 +72,7 @@ def test_upstream_failures():
             client = lab.talk()
             text = client.call(tool, fault=fault)
             client.close()
-            if web.deliveries[tool, fault] != deliveries or expected not in text:
+            if web.deliveries[tool, fault] != deliveries or expected not in text or "seek callback" in text:
                 wrong.append(f"{tool}, {fault}: {web.deliveries[tool, fault]} deliveries: {text}")
         assert not wrong, "\n".join(wrong)
 
