@@ -180,6 +180,8 @@ static void take_refusal(struct bridge *b, struct operation *op)
 			refuse(b, op);
 			break;
 		}
+		/* A proxy may have delivered an earlier attempt before the session ended. */
+		op->begun = true;
 		session_lost(b, op);
 		if (op->kind == OPERATION_REQUEST)
 			operation_broke(b, op);

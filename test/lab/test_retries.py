@@ -77,13 +77,16 @@ def test_upstream_failures():
         assert not wrong, "\n".join(wrong)
 
 
-def test_bridge_after_503():
-    """after a 503 the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
-    with faulty_server() as web:
-        client = Conversation(ERLMCP, "stdio", "--connect", web.url)
-        text = client.call("remember", fault="503 and session loss")
-        client.close()
-        assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
+def test_bridge_after_session_loss():
+    """the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
+    for fault in "503 and session loss", "404":
+        with faulty_server() as web:
+            client = Conversation(ERLMCP, "stdio", "--connect", web.url)
+            text = client.call("remember", fault=fault)
+            assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
+            client.ask("tools/list")
+            assert client.call("read", fault=fault) == "resent"
+            client.close()
 
 
 def test_resent_batch():

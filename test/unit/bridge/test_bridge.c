@@ -116,7 +116,7 @@ TEST(a_lost_session_begins_anew_with_all_that_was_set)
 	say(&s, CALL("6", "t"));
 	(void)done(&s);
 	old = s.asked;
-	say(&s, CALL("7", "t"));
+	say(&s, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}\n");
 	(void)done(&s);
 	/* This one was refused; what became of the other one nobody can say any more. */
 	answer(&s, s.asked, 404, "{}");
@@ -124,8 +124,8 @@ TEST(a_lost_session_begins_anew_with_all_that_was_set)
 	broke(&s, old, true);
 	assert_non_null(strstr(done(&s), "\"id\":6,\"result\""));
 	answer(&s, s.asked, 200, HELLO);
-	/* The call, notifications/initialized, the level, the stream; the client hears nothing. */
-	assert_string_equal(done(&s), "POST b once\nPOST b\nPOST b\nGET b\n");
+	/* The ping, notifications/initialized, the level, the stream; the client hears nothing. */
+	assert_string_equal(done(&s), "POST b\nPOST b\nPOST b\nGET b\n");
 	end(&s);
 }
 
