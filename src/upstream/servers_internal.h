@@ -186,7 +186,7 @@ void server_free(struct server *s);
  * why (SERVERS_WHY_MAX bytes), for a wrong type, a likely typo or an unsupported restriction. */
 CHECKED enum status server_check_keys(const struct server *s, char *why);
 /* Return the static name of a top-level key that holds a tool or server filter, or NULL. */
-const char *servers_find_global_filter(const json_t *file);
+const char *servers_find_global_filter(json_t *file);
 /* Match name against an array of glob patterns. A pattern that starts with "!" excludes names, and
  * an array of only such patterns matches all other names. An empty or NULL array matches nothing.
  */

@@ -3,9 +3,12 @@
  * The file is often shared with an MCP client, so unknown keys cannot all be errors. But ignoring a
  * restriction would expose what the operator meant to hide. A key is therefore ignored only if it
  * resembles neither a known key nor a restriction. */
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/spelling.h"
 #include "upstream/servers_internal.h"
@@ -38,6 +41,8 @@ static const struct entry_key {
     {"oauth", KEY_CUSTOM},
     {"disabled", KEY_BOOLEAN},
     {"enabled", KEY_BOOLEAN},
+    {"isActive", KEY_BOOLEAN},
+    {"active", KEY_BOOLEAN},
     {"expand", KEY_BOOLEAN},
     {"forwardRoots", KEY_BOOLEAN},
     {"prefix", KEY_CUSTOM},
@@ -104,10 +109,17 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 }
 
 /* Comments, and client settings that only resemble a typo or a restriction. */
-static bool is_harmless_key(const char *name)
+static bool is_harmless_key(const char *name, const json_t *value)
 {
-	static const char *const harmless[] = {"alwaysAllow", "auth", "comment"};
+	static const char *const harmless[] = {"alwaysAllow", "autoAllow", "auth",
+	                                       "comment",     "comments",  "serverName"};
+	const char *text = json_string_value(value);
 
+	if (strcmp(name, "sandboxEnabled") == 0 || strcmp(name, "sandbox") == 0)
+		return json_is_false(value);
+	if (strcmp(name, "status") == 0)
+		return text != NULL && !servers_is_state(text) &&
+		       strcasecmp(text, "disabled") != 0 && strcasecmp(text, "inactive") != 0;
 	for (size_t i = 0; i < COUNT(harmless); i++) {
 		if (strcmp(harmless[i], name) == 0)
 			return true;
@@ -117,9 +129,10 @@ static bool is_harmless_key(const char *name)
 
 static bool resembles_restriction(const char *name, const json_t *value)
 {
-	static const char *const words[] = {
-	    "tool",    "allow",  "deny",      "denied",    "block",      "include", "exclude",
-	    "disable", "filter", "whitelist", "blacklist", "permission", "sandbox", "roots"};
+	static const char *const words[] = {"tool",    "allow",     "deny",      "denied",
+	                                    "block",   "include",   "exclude",   "disable",
+	                                    "filter",  "whitelist", "blacklist", "permission",
+	                                    "sandbox", "roots",     "hide"};
 
 	/* A number is a timeout or a size, as in "tool_timeout_sec". */
 	for (size_t i = 0; i < COUNT(words) && !json_is_number(value); i++) {
@@ -134,7 +147,8 @@ static enum status check_unknown_key(const struct server *s, const char *name, c
 {
 	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
 
-	if (is_harmless_key(name) || (nearest == NULL && !resembles_restriction(name, value))) {
+	if (is_harmless_key(name, value) ||
+	    (nearest == NULL && !resembles_restriction(name, value))) {
 		server_log(s, SERVERS_NOTICE, "ignoring unknown key \"%.64s\"", name);
 		return ST_OK;
 	}
@@ -152,11 +166,25 @@ static enum status check_unknown_key(const struct server *s, const char *name, c
 	return ST_INVALID;
 }
 
+/* Serializers write null for an unset field. For an allow list or a switch, null could also mean
+ * "none" or "off", so it remains an error there. */
+static void remove_null_keys(json_t *entry)
+{
+	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+		const struct entry_key *key = &entry_keys[i];
+
+		if (key->type != KEY_ALLOW_LIST && key->type != KEY_BOOLEAN &&
+		    json_is_null(json_object_get(entry, key->name)))
+			(void)json_object_del(entry, key->name);
+	}
+}
+
 enum status server_check_keys(const struct server *s, char *why)
 {
 	const char *name;
 	json_t *value;
 
+	remove_null_keys(s->entry);
 	json_object_foreach (s->entry, name, value) {
 		const struct entry_key *key = find_entry_key(name);
 		const enum status st = key != NULL ? check_value(key, value, why)
@@ -168,33 +196,81 @@ enum status server_check_keys(const struct server *s, char *why)
 	return ST_OK;
 }
 
-const char *servers_find_global_filter(const json_t *file)
+/* Whether name is the camelCase key in any naming style, such as snake_case. */
+static bool is_same_key(const char *name, const char *key)
+{
+	for (; *key != '\0'; name++, key++) {
+		if (isupper((unsigned char)*key))
+			name += strspn(name, "_-");
+		if (tolower((unsigned char)*name) != tolower((unsigned char)*key))
+			return false;
+	}
+	return *name == '\0';
+}
+
+/* Rules such as "WebFetch" and "Read(./.env)" name a client's built-in tools. Any other rule, such
+ * as "mcp__github" or "*", may apply to an upstream. */
+static bool may_deny_mcp_tools(const json_t *rules)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (rules, i, item) {
+		const char *rule = json_string_value(item);
+
+		if (rule == NULL || !isupper((unsigned char)rule[0]) ||
+		    strncasecmp(rule, "mcp", 3) == 0 || strcspn(rule, "_*") < strcspn(rule, "("))
+			return true;
+	}
+	return false;
+}
+
+static bool is_global_filter(const char *name, const json_t *value)
 {
 	static const struct {
 		const char *key;
 		const char *member; /* NULL if the key itself holds the list */
 		bool denies;
 	} client_filters[] = {
-	    {"allowMCPServers", NULL, false},   {"excludeMCPServers", NULL, true},
-	    {"disabledMcpServers", NULL, true}, {"mcp", "allowed", false},
-	    {"mcp", "excluded", true},          {"tools", "exclude", true},
-	    {"permissions", "deny", true},
+	    {"allowMCPServers", NULL, false},
+	    {"excludeMCPServers", NULL, true},
+	    {"disabledMcpServers", NULL, true},
+	    {"mcp", "allowed", false},
+	    {"mcp", "excluded", true},
+	    {"tools", "exclude", true},
+	    {"disabledMcpjsonServers", NULL, true},
+	    {"disabledServers", NULL, true},
+	    {"deniedMcpServers", NULL, true},
+	    {"allowedMcpServers", NULL, false},
+	    {"disallowedTools", NULL, true},
 	};
 
 	for (size_t i = 0; i < COUNT(entry_keys); i++) {
-		const json_t *list = json_object_get(file, entry_keys[i].name);
-
-		if ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(list)) ||
-		    (entry_keys[i].type == KEY_DENY_LIST && json_array_size(list) > 0))
-			return entry_keys[i].name;
+		if (is_same_key(name, entry_keys[i].name) &&
+		    ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(value)) ||
+		     (entry_keys[i].type == KEY_DENY_LIST && json_array_size(value) > 0)))
+			return true;
 	}
 	for (size_t i = 0; i < COUNT(client_filters); i++) {
-		const json_t *list = json_object_get(file, client_filters[i].key);
+		const char *member = client_filters[i].member;
+		const json_t *list = member == NULL ? value : json_object_get(value, member);
 
-		if (client_filters[i].member != NULL)
-			list = json_object_get(list, client_filters[i].member);
-		if (client_filters[i].denies ? json_array_size(list) > 0 : json_is_array(list))
-			return client_filters[i].key;
+		if (is_same_key(name, client_filters[i].key) &&
+		    (client_filters[i].denies ? json_array_size(list) > 0 : json_is_array(list)))
+			return true;
+	}
+	return strcmp(name, "permissions") == 0 &&
+	       may_deny_mcp_tools(json_object_get(value, "deny"));
+}
+
+const char *servers_find_global_filter(json_t *file)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (file, name, value) {
+		if (is_global_filter(name, value))
+			return name;
 	}
 	return NULL;
 }
@@ -234,10 +310,14 @@ static const char *deny_pattern(const struct entry_key *key, const json_t *item)
 /* Operators copy names from their client, which shows them with the prefix. */
 static bool pattern_denies(const struct server *s, const char *pattern, const char *name)
 {
-	const size_t prefix_len = strlen(s->prefix);
+	char *prefixed;
+	bool denies;
 
-	return fnmatch(pattern, name, 0) == 0 || (strncmp(pattern, s->prefix, prefix_len) == 0 &&
-	                                          fnmatch(pattern + prefix_len, name, 0) == 0);
+	if (fnmatch(pattern, name, 0) == 0 || asprintf(&prefixed, "%s%s", s->prefix, name) < 0)
+		return true;
+	denies = fnmatch(pattern, prefixed, 0) == 0;
+	free(prefixed);
+	return denies;
 }
 
 bool server_allows_tool(const struct server *s, const char *name)

@@ -180,7 +180,7 @@ static enum status read_time(struct server *s, const json_t *entry, char *why)
 		s->time_ms = (int64_t)(seconds * 1000);
 	else if (seconds >= MS_MIN && seconds <= TIME_MAX_S * 1000.0)
 		s->time_ms = (int64_t)seconds;
-	else if (timeout != NULL)
+	else if (timeout != NULL && (!json_is_number(timeout) || seconds != 0))
 		return servers_wrong(why,
 		                     "\"timeout\" must be a positive number without quotes or a "
 		                     "unit: seconds, or milliseconds from 10000 up to 86400000",
@@ -320,7 +320,9 @@ static enum status add(struct servers *all, const char *name, json_t *entry, cha
 	if (strlen(name) > SERVER_NAME_MAX)
 		return servers_wrong(why, "its name may have 128 bytes", "");
 	if (json_is_true(json_object_get(entry, "disabled")) ||
-	    json_is_false(json_object_get(entry, "enabled"))) {
+	    json_is_false(json_object_get(entry, "enabled")) ||
+	    json_is_false(json_object_get(entry, "isActive")) ||
+	    json_is_false(json_object_get(entry, "active"))) {
 		server_free(s);
 		return ST_OK;
 	}

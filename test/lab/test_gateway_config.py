@@ -51,13 +51,15 @@ def test_tool_filters():
         "empty": ({"tools": []}, set()),
         "combined": ({"tools": ["gr*", "slow"], "includeTools": ["g*"], "excludeTools": ["grow"]}, {"greet"}),
         "prefixed": ({"tools": ["!prefixed_remember", "!gorw"]}, ALL_TOOLS - {"remember"}),
+        "glob": ({"disabledTools": ["*_remember"]}, ALL_TOOLS - {"remember"}),
         "open": ({"disabledTools": [], "readOnly": [], "alwaysAllow": [], "tool_timeout_sec": 5}, ALL_TOOLS),
     }
     servers = {name: python("good", **settings) for name, (settings, _) in cases.items()}
-    with Gateway(off=python("good", enabled=False), **servers).serve(*servers) as lab, closing(lab.talk()) as client:
+    with Gateway(off=python("good", enabled=False), inactive=python("good", isActive=False),
+                 **servers).serve(*servers) as lab, closing(lab.talk()) as client:
         tools = list_tools(client)
         assert set(tools) == {f"{name}_{tool}" for name, (_, allowed) in cases.items() for tool in allowed}, list(tools)
-        for name in ("off", *cases):
+        for name in ("off", "inactive", *cases):
             assert client.call(f"{name}_remember", word="ran") == ("ran" if name == "open" else "Unknown tool"), name
         assert not tools["open_remember"]["annotations"]["readOnlyHint"]
         warnings = lab.log.grep("matches no tool")
@@ -78,14 +80,28 @@ def test_invalid_entries_prevent_startup():
                 ({"disabled": "true"}, '"disabled" must be true or false'),
                 ({"forwardRoots": "false"}, '"forwardRoots" must be true or false'),
                 ({"forwardRoots": True, "state": "shared"}, '"forwardRoots" cannot be used'),
+                ({"sandboxEnabled": True}, '"sandboxEnabled" looks like a restriction'),
+                ({"status": "disabled"}, 'unknown key "status"'),
+                ({"tools": None}, '"tools" must be an array'),
                 ({"cwd": ["/srv"]}, '"cwd" must be a string'),
                 ({"timeout": "30s"}, '"timeout" must be a positive number'),
                 ({"memory": 1 << 44}, "memory must be a number of MiB")):
             write_json(lab.file, {"mcpServers": {"a": python("good", **settings)}})
             assert_startup_fails(lab.nodes[0], message)
-        for key, value in (("excludeTools", ["grow"]), ("mcp", {"excluded": ["a"]})):
+        for key, value in (("excludeTools", ["grow"]), ("mcp", {"excluded": ["a"]}), ("disabled_tools", ["grow"]),
+                           ("disabledMcpjsonServers", ["a"]), ("permissions", {"deny": ["Bash", "mcp__a__grow"]})):
             write_json(lab.file, {"mcpServers": {"a": python("good")}, key: value})
             assert_startup_fails(lab.nodes[0], f'top-level key "{key}"')
+
+
+def test_harmless_client_settings_are_accepted():
+    """unset values and client settings that restrict no upstream do not prevent startup"""
+    servers = {"a": python("good", cwd=None, url=None, timeout=None, disabledTools=None),
+               "b": python("good", timeout=0, sandboxEnabled=False, autoAllow=[], status="running", isActive=True)}
+    with Gateway() as lab:
+        write_json(lab.file, {"mcpServers": servers, "permissions": {"deny": ["Read(./.mcp_*)", "WebFetch"]}})
+        with closing(lab.serve(*servers).talk()) as client:
+            assert [client.call(f"{name}_remember", word="ran") for name in servers] == ["ran", "ran"]
 
 
 def test_misspelled_security_settings_prevent_startup():
