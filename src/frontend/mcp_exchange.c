@@ -97,6 +97,7 @@ static void exchange_free(struct exchange *x)
 	if (x->request == NULL)
 		json_decref(x->id);
 	json_decref(x->request);
+	retained_release(&x->retained);
 	offer_release(x->call.offer);
 	free(x);
 }
@@ -467,6 +468,7 @@ void exchange_begin(struct response *r, const struct mcp_session *s, json_t *roo
 	exchange_enter(x);
 	x->owner = r->owner;
 	x->request = json_incref(root);
+	retained_charge(&x->retained, x->mcp, root);
 	x->id = json_object_get(root, "id");
 	x->place.stream = stream;
 	queue_push(&r->mcp->held, &x->link);

@@ -29,6 +29,7 @@ struct exchange {
 	struct later_call hold;   /* HELD: then it is recorded */
 	json_t *request;          /* the message; owned; NULL: not known here, or not any more */
 	json_t *id;               /* in it, or owned with `request` NULL */
+	struct retained retained; /* the memory of `request` */
 	unsigned busy;            /* calls within this file that use it */
 	bool working;             /* the provider has it */
 	bool speculative;         /* ... though its session is not confirmed yet */

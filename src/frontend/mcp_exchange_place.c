@@ -138,6 +138,7 @@ void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root)
 			json_decref(x->id);
 		json_decref(x->request);
 		x->request = json_incref(root);
+		retained_charge(&x->retained, m, root);
 		x->id = json_object_get(root, "id");
 		x->fresh = true;
 		x->remote = true;

@@ -113,6 +113,10 @@ static void take_over(struct exchange *x)
 		fail_attempts_exhausted(x);
 		return;
 	}
+	if (!retained_fits(&x->retained)) {
+		exchange_fail(x, RPC_REFUSED, MCP_OVERLOADED);
+		return;
+	}
 	offer = mcp_offer(x->mcp, x->request, &code, &why);
 	if (offer == NULL || (!offer->read_only && !x->fresh))
 		exchange_fail(x, RPC_INTERNAL_ERROR,
@@ -132,6 +136,7 @@ static void take_begin(struct exchange *x, const struct record_event *e)
 	if (e->again)
 		x->request =
 		    json_loadb((const char *)e->text.at, e->text.len, JSON_ALLOW_NUL, NULL);
+	retained_charge(&x->retained, x->mcp, x->request);
 	if (x->session.version == MCP_2026_07_28 && rpc_read(x->request, &message, &why) == ST_OK) {
 		const struct session_id home = x->session.id;
 

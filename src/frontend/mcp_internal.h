@@ -87,11 +87,27 @@ struct mcp {
 	bool refuses;                         /* this node cannot say what those of others offer */
 	struct queue offers;                  /* of servers of others, as all nodes know them */
 	uint64_t process;                     /* this one, as the port tells it */
+	size_t retained_bytes;                /* sum of all struct retained */
 	int64_t ticked_us;
 };
 
 /* What a client is told at the beginning: mcp_hello() with what this node has. */
 json_t *mcp_greet(const struct mcp *m, enum mcp_version v);
+
+/* One holder's share of the node's memory budget for parsed requests. Zeroed: holds nothing. */
+struct retained {
+	struct mcp *mcp;
+	size_t bytes;
+};
+#define MCP_OVERLOADED \
+	"this attempt was not executed: pending requests have reached the node's memory limit"
+
+/* Charge a parsed message to the budget, replacing the previous charge of r. */
+void retained_charge(struct retained *r, struct mcp *m, json_t *message);
+void retained_release(struct retained *r);
+/* Whether the budget has room for r, which is already charged. Part of the budget is reserved for
+ * small messages. */
+bool retained_fits(const struct retained *r);
 
 /* --- guard.c ------------------------------------------------------------------------------- */
 

@@ -334,6 +334,7 @@ static json_t *missing(const struct offer *offer, const struct rpc_message *mess
 /* A client that comes back: it goes on where it was asked, or asks after a task. */
 struct back {
 	struct frontend_ask ask;
+	struct retained retained;
 	struct response *response;
 	struct mcp_session session;
 	struct place place;
@@ -343,6 +344,7 @@ struct back {
 
 static void back_free(struct back *b)
 {
+	retained_release(&b->retained);
 	json_decref(b->root);
 	offer_release(b->offer);
 	free(b);
@@ -473,6 +475,7 @@ static void confirm(struct response *r, json_t *root, const struct offer *offer)
 	}
 	b->response = r;
 	b->root = json_incref(root);
+	retained_charge(&b->retained, r->mcp, root);
 	b->offer = offer_hold(offer);
 	b->ask.told = on_confirmed;
 	b->ask.waits = true;

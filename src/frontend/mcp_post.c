@@ -7,6 +7,52 @@
 
 #include "frontend/mcp_internal.h"
 
+enum {
+	RETAINED_BYTES_MAX = 256 << 20,
+	RETAINED_RESERVE_BYTES = 64 << 20, /* in addition, for small messages */
+	SMALL_MESSAGE_BYTES = 64 << 10,
+};
+
+/* Estimated heap bytes of a Jansson value.
+ * NOLINTNEXTLINE(misc-no-recursion): Jansson parses at most 2048 levels */
+static size_t tree_bytes(json_t *value)
+{
+	enum { OBJECT = 240, ARRAY = 144, STRING = 96, SCALAR = 48, MEMBER = 80 };
+	size_t bytes = json_is_object(value) ? OBJECT : json_is_array(value) ? ARRAY : SCALAR;
+	const char *key;
+	json_t *part;
+	size_t i;
+
+	if (json_is_string(value))
+		return STRING + json_string_length(value);
+	json_array_foreach (value, i, part)
+		bytes += tree_bytes(part);
+	json_object_foreach (value, key, part)
+		bytes += MEMBER + strlen(key) + tree_bytes(part);
+	return bytes;
+}
+
+void retained_charge(struct retained *r, struct mcp *m, json_t *message)
+{
+	retained_release(r);
+	*r = (struct retained){m, tree_bytes(message)};
+	m->retained_bytes += r->bytes;
+}
+
+void retained_release(struct retained *r)
+{
+	if (r->mcp != NULL)
+		r->mcp->retained_bytes -= r->bytes;
+	*r = (struct retained){NULL, 0};
+}
+
+bool retained_fits(const struct retained *r)
+{
+	const size_t reserve = r->bytes <= SMALL_MESSAGE_BYTES ? RETAINED_RESERVE_BYTES : 0;
+
+	return r->mcp == NULL || r->mcp->retained_bytes <= RETAINED_BYTES_MAX + reserve;
+}
+
 /* One request of HTTP that waits for its session. */
 struct post {
 	struct frontend_client client;
@@ -18,6 +64,7 @@ struct post {
 	bool named;      /* no other request is the same: it has an Idempotency-Key */
 	json_t *root;    /* owned: a message, or several */
 	json_t *message; /* in it: the one that is taken */
+	struct retained retained;
 	int64_t asked_us;
 	struct speculation speculation;
 };
@@ -25,6 +72,7 @@ struct post {
 static void post_free(struct post *p)
 {
 	speculation_drop(&p->speculation);
+	retained_release(&p->retained);
 	json_decref(p->root);
 	free(p);
 }
@@ -505,6 +553,7 @@ static void take(struct mcp *m, uint64_t connection, const struct http_head *hea
 	}
 	p->mcp = m;
 	p->root = json_incref(root);
+	retained_charge(&p->retained, m, root);
 	p->session = *session;
 	p->asked_us = frontend_now_us(m->frontend);
 	p->old = old_session(head, &p->session);
@@ -546,6 +595,25 @@ static void refuse_too_complex(struct mcp *m, uint64_t connection, const struct 
 	json_decref(envelope);
 }
 
+/* Small notifications and responses are always admitted, because they let pending calls end.
+ * Returns false after sending the error. */
+static bool check_memory(struct mcp *m, uint64_t connection, json_t *root,
+                         const struct rpc_message *message, bool sse)
+{
+	const bool request = json_is_object(root) && message->kind == RPC_REQUEST;
+	struct retained trial = {NULL, 0};
+	bool admitted;
+
+	retained_charge(&trial, m, root);
+	admitted = retained_fits(&trial) ||
+	           (json_is_object(root) && !request && trial.bytes <= SMALL_MESSAGE_BYTES);
+	retained_release(&trial);
+	if (!admitted)
+		mcp_refuse(m, connection, request && !sse ? 200 : 429, request ? message->id : NULL,
+		           RPC_REFUSED, MCP_OVERLOADED);
+	return admitted;
+}
+
 void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
               const char *principal)
 {
@@ -568,6 +636,10 @@ void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
 		return;
 	}
 	st = read_message(root, &message, &rule);
+	if (st == ST_OK && !check_memory(m, connection, root, &message, old)) {
+		json_decref(root);
+		return;
+	}
 	if (st != ST_OK)
 		/* Official clients take a 400 for the end of their session. */
 		mcp_refuse(m, connection, st == ST_LIMIT && message.id != NULL && !old ? 200 : 400,

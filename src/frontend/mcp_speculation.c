@@ -76,6 +76,7 @@ bool speculation_confirm(struct speculation *s, struct response *r,
 		return false;
 	}
 	x->speculative = false;
+	retained_charge(&x->retained, x->mcp, x->request);
 	x->session = *session;
 	x->owner = r->owner;
 	queue_push(&x->mcp->held, &x->link);

@@ -155,6 +155,23 @@ def test_schema_validation_is_bounded():
         assert reply["result"]["content"][0]["text"] == "ran", reply
 
 
+def test_pending_requests_are_bounded():
+    """large pending calls share a memory budget, which spares small calls and is released when they end"""
+    with Cluster() as c:
+        gate = pathlib.Path(c.directory, "gate")
+        scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
+        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
+                 for name, script in scripts.items()})
+        rows = [{}] * 480000
+        pending = [c.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
+                          headers={"Mcp-Session-Id": c.session}) for n in range(2)]
+        assert "memory limit" in str(c.call("quick", rows=rows))
+        assert "ran" in str(c.call("quick"))
+        gate.touch()
+        assert all("result" in next_event(response) for response in pending)
+        wait_until(lambda: "ran" in str(c.call("quick", rows=rows)), 30, "the budget is released")
+
+
 def test_authentication_precedes_the_body():
     """every path rejects an unauthenticated request before its body is sent"""
     with Cluster() as c:
