@@ -318,6 +318,17 @@ static bool see_thing(struct world *w, uint64_t number, const struct store *stor
 	return true;
 }
 
+/* Dispatch markers are handles that nodes create for themselves. */
+static void exclude_marker(void *arg, const struct handle_view *handle)
+{
+	static const char principal[] = "requests";
+	struct store_usage *usage = arg;
+
+	if (handle->principal.len == sizeof principal - 1 &&
+	    memcmp(handle->principal.at, principal, handle->principal.len) == 0)
+		usage->handles--;
+}
+
 void thing_turn(struct node *node)
 {
 	struct world *w = node->world;
@@ -338,6 +349,8 @@ void thing_turn(struct node *node)
 			n[things_at(w, i)->kind]++;
 	}
 	store_usage(store, &usage);
+	if (usage.handles != n[THING_HANDLE])
+		(void)store_handle_page(store, NULL, usage.handles, exclude_marker, &usage);
 	if (usage.handles != n[THING_HANDLE] || usage.tasks != n[THING_TASK])
 		world_fail(w, CHECK_DUPLICATE,
 		           "%s has %zu handles and %zu tasks, clients made %zu and %zu", node->name,

@@ -20,8 +20,14 @@ static void send(struct append *a)
 	a->call.head.request_id = (const uint8_t *)a->id;
 	a->call.head.request_id_len = sizeof a->id;
 	a->call.done = on_appended;
-	state_append(frontend_state(a->mcp->frontend), &a->call, a->place.stream, a->keep,
-	             buf_view(&a->event));
+	if (a->marker)
+		state_handle_create(
+		    frontend_state(a->mcp->frontend), &a->call, MCP_KEPT_US / 1000,
+		    (struct bytes_view){(const uint8_t *)MCP_REQUESTS, sizeof MCP_REQUESTS - 1},
+		    (struct bytes_view){(const uint8_t *)"", 0});
+	else
+		state_append(frontend_state(a->mcp->frontend), &a->call, a->place.stream, a->keep,
+		             buf_view(&a->event));
 }
 
 void append_begin(struct append *a)

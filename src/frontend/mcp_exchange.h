@@ -55,6 +55,7 @@ struct exchange {
 	int64_t begun_us, talked_us; /* ... when the work began, and when it was told last */
 	unsigned writes;             /* events on their way into it */
 	bool claiming;               /* one of them is a claim */
+	bool marking;                /* dispatch waits for exchange_mark_dispatch() */
 	bool over;                   /* nothing of it matters any more */
 
 	call_answered_cb answered; /* the provider waits for answers; NULL: it does not */
@@ -124,6 +125,10 @@ void exchange_tell_task(struct exchange *x);
 void exchange_append(struct exchange *x, const struct record_event *e);
 /* Begin its record. */
 void exchange_record(struct exchange *x);
+/* Create the call's dispatch marker, then dispatch the call unless the marker already existed.
+ * Markers are stored outside the session, so they still deduplicate a call whose record was
+ * evicted. */
+void exchange_mark_dispatch(struct exchange *x);
 /* Write its response down. */
 void exchange_record_end(struct exchange *x);
 /* Write down that it became a task. */

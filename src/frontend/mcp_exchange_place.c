@@ -12,13 +12,15 @@
 bool exchange_is_on_way(const struct exchange *x)
 {
 	return !x->over && !x->record.ended &&
-	       (x->there != 0 || (placement_is_sought(&x->placing) && x->state != EXCHANGE_HELD));
+	       (x->there != 0 || x->marking ||
+	        (placement_is_sought(&x->placing) && x->state != EXCHANGE_HELD));
 }
 
 void exchange_stay(struct exchange *x)
 {
 	x->there = 0;
 	x->fresh = false;
+	x->marking = false;
 	placement_forget(&x->placing);
 }
 
@@ -112,10 +114,19 @@ void exchange_give(struct exchange *x, const struct offer *offer)
 	find(x);
 }
 
+/* A sessionless call has a session to itself, so its record is never evicted. */
+static bool needs_marker(const struct exchange *x)
+{
+	return !x->record.again && x->session.version != MCP_2026_07_28 &&
+	       json_object_get(x->request, MCP_IDEMPOTENCY_KEY) != NULL;
+}
+
 void exchange_begun(struct exchange *x)
 {
 	if (x->there != 0)
 		forward(x);
+	else if (needs_marker(x))
+		exchange_mark_dispatch(x);
 	else if (!placement_is_sought(&x->placing))
 		exchange_give(x, x->call.offer);
 }

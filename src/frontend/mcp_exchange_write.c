@@ -294,6 +294,67 @@ void exchange_record_later(struct exchange *x)
 	exchange_append(x, &(struct record_event){.type = RECORD_LATER});
 }
 
+/* --- Dispatch markers ----------------------------------------------------------------------- */
+
+static void dispatch_if_first(struct exchange *x, enum store_result result)
+{
+	char why[160];
+
+	if (result == RESULT_OK) {
+		exchange_give(x, x->call.offer);
+	} else if (result == RESULT_EXISTS) {
+		exchange_excuse(x, "Outcome unknown: this call was already received, and its "
+		                   "result is no longer stored. It was not run again.");
+	} else {
+		(void)snprintf(why, sizeof why, "the cluster cannot keep this request: %s",
+		               store_result_text(result));
+		exchange_fail(x, RPC_REFUSED, why);
+	}
+}
+
+static void on_marked(struct append *a, enum status st, const struct store_answer *answer)
+{
+	struct exchange *x = CONTAINER_OF(a, struct write, append)->exchange;
+	const bool wanted = x->marking;
+
+	if (wanted && st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
+		append_again(a);
+		return;
+	}
+	exchange_enter(x);
+	x->writes--;
+	x->marking = false;
+	if (wanted && st == ST_OK)
+		dispatch_if_first(x, answer->result);
+	else if (wanted && st == ST_INVALID)
+		exchange_fail(x, RPC_REFUSED, status_text(st));
+	append_free(a);
+	exchange_exit(x);
+}
+
+void exchange_mark_dispatch(struct exchange *x)
+{
+	struct write *w = calloc(1, sizeof *w);
+	char session[SESSION_ID_TEXT];
+	uint64_t id[2] = {exchange_digest(x->mcp, x->request)};
+	json_t *scope;
+
+	session_id_text(&x->session.id, session);
+	scope = json_pack("{s:s}", "marker", session);
+	assert(w != NULL && scope != NULL); /* see exchange_append() */
+	id[1] = exchange_digest(x->mcp, scope);
+	json_decref(scope);
+	w->exchange = x;
+	w->append.mcp = x->mcp;
+	w->append.marker = true;
+	memcpy(w->append.place.session.bytes, id, sizeof id);
+	w->append.done = on_marked;
+	buf_init(&w->append.event, 0);
+	x->marking = true;
+	x->writes++;
+	append_begin(&w->append);
+}
+
 /* --- What time brings ----------------------------------------------------------------------- */
 
 static void on_removed(struct state_call *call, enum status st, const struct store_answer *answer)

@@ -280,7 +280,8 @@ struct append {
 	struct frontend_place place; /* session and stream */
 	uint64_t keep;               /* newest events that stay; 0: all */
 	struct buf event;            /* owned */
-	unsigned tries;              /* so far */
+	bool marker;    /* create the dispatch marker with the ID place.session instead */
+	unsigned tries; /* so far */
 	/* What became of it: append_free(), or append_again() to try it a little later. */
 	void (*done)(struct append *a, enum status st, const struct store_answer *answer);
 };
@@ -300,6 +301,9 @@ bool old_session(const struct http_head *head, struct session_id *ret);
 uint64_t old_answers(struct mcp *m, const struct session_id *session);
 /* The address for messages, on its stream. */
 void old_tell_endpoint(struct response *r);
+
+/* The header, and the member in which a request within a session carries its value. */
+#define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
 /* --- records.c ------------------------------------------------------------------------------ */
 

@@ -510,7 +510,7 @@ static bool has_version(struct mcp *m, uint64_t connection, const struct http_he
 	return false;
 }
 
-static const char name_header[] = "idempotency-key";
+static const char name_header[] = MCP_IDEMPOTENCY_KEY;
 
 /* A client who names each of its requests may send one again at any time, and gets the answer of
  * the first (draft-ietf-httpapi-idempotency-key-header). As part of the message the name goes into

@@ -2,6 +2,7 @@
 
 import collections
 import json
+import pathlib
 import socket
 
 from balancer import Balancer
@@ -9,6 +10,7 @@ from conversation import Conversation
 from lab import wait_until
 from mcp import PORT, Client, Tools
 from test_gateway import ERLMCP, Gateway
+from test_limits import Cluster
 from test_mcp import WRITE
 from test_mcp_failures import ask, begin
 from web import Handler, Web
@@ -102,6 +104,28 @@ def test_resent_batch():
                                  "-H", f"Idempotency-Key: {key}", body=batch)
                 assert text.count("done") == 2, text
             assert sorted(lab.written()) == list(written), lab.written()
+
+
+def test_resend_after_eviction():
+    """a resent call does not run again after later calls evicted its record, by size or by count"""
+    with Cluster() as c:
+        payments = pathlib.Path(c.directory, "payments")
+        scripts = {"pay": f"echo paid | tee -a {payments}", "large": "printf %01000000d 0", "small": "echo 000"}
+        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", script]}
+                 for name, script in scripts.items()})
+
+        def call(name, key):
+            headers = {"Mcp-Session-Id": c.session, "Idempotency-Key": key}
+            return c.post("tools/call", {"name": name}, headers=headers).read().decode()
+
+        for filler, count in ("large", 20), ("small", 300):
+            payments.write_bytes(b"")
+            assert "paid" in call("pay", filler)
+            for i in range(count):
+                assert '"text":"000' in call(filler, str(i))
+            texts = [call("pay", filler) for _ in range(2)]
+            assert payments.read_bytes() == b"paid\n", f"the call ran again after {filler} results"
+            assert all("It was not run again" in text for text in texts), texts
 
 
 class Service(Balancer):
