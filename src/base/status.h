@@ -31,7 +31,8 @@
 	X(NO_SPACE, "no space left on the disk")                       \
 	X(IO, "input/output error")                                    \
 	X(UNSUPPORTED, "not supported")                                \
-	X(BEHIND, "this node's disk takes nothing")
+	X(BEHIND, "this node's disk takes nothing")                    \
+	X(NO_FILES, "too many open files")
 
 enum status {
 #define STATUS_ENUM(name, text) ST_##name,

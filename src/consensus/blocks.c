@@ -114,7 +114,8 @@ static void look(struct consensus *c, const struct chunk_name *name, enum status
 {
 	char text[CHUNK_TEXT];
 
-	if (st == ST_NOMEM || (st == ST_OK && chunk_checksum(bytes, len) == name->checksum))
+	if (st == ST_NOMEM || st == ST_NO_FILES ||
+	    (st == ST_OK && chunk_checksum(bytes, len) == name->checksum))
 		return;
 	chunk_name_text(name, text);
 	inside_trace(c, 1, "%s on the disk is damaged: a new snapshot of the state is taken", text);

@@ -39,7 +39,7 @@ struct chunk_disk_ops {
 	/* sync() ended: everything stored before it is durable, names included. */
 	void (*synced)(void *arg, uint64_t tag, enum status st);
 	/* read() ended; the bytes (from malloc(), or NULL) are the listener's. ST_NOT_FOUND: not
-	 * there (any more), or shorter than asked for; ST_NOMEM; ST_IO. */
+	 * there (any more), or shorter than asked for; ST_NOMEM; ST_NO_FILES; ST_IO. */
 	void (*read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 };
 

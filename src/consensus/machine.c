@@ -310,7 +310,7 @@ static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 		st = ST_CORRUPT;
 	}
 	if (!c->started && st != ST_OK)
-		return st == ST_NOMEM ? RAFT_NOMEM : RAFT_CORRUPT;
+		return st == ST_NOMEM ? RAFT_NOMEM : st == ST_NO_FILES ? RAFT_IOERR : RAFT_CORRUPT;
 	if (st != ST_OK)
 		inside_fatal(c, "the leader's snapshot cannot be restored");
 	raft_free(buf->base);

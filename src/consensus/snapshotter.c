@@ -277,7 +277,7 @@ void snapshotter_stored(struct consensus *c, uint64_t tag, enum status st, uint8
 
 	assert(p->storing > 0);
 	p->storing--;
-	if (st == ST_NO_SPACE || st == ST_NOMEM) {
+	if (st == ST_NO_SPACE || st == ST_NOMEM || st == ST_NO_FILES) {
 		set_aside(c, (unsigned)tag, bytes, len);
 		return;
 	}
@@ -434,9 +434,11 @@ static enum status load_chunk(struct consensus *c, struct image_loader *l, const
 		st = image_load_chunk(l, chunk, b->base, b->len, &fault);
 	if (st == ST_OK)
 		return ST_OK;
+	if (st == ST_NO_FILES)
+		fault.what = status_text(st);
 	chunk_name_text(&name, text);
 	snprintf(c->why, sizeof c->why, "%s: %s (offset %zu)", text, fault.what, fault.at);
-	return st == ST_NOMEM ? ST_NOMEM : ST_CORRUPT;
+	return st == ST_NOMEM || st == ST_NO_FILES ? st : ST_CORRUPT;
 }
 
 static enum status load_chunks(struct consensus *c, struct image_loader *l,

@@ -140,7 +140,7 @@ static enum status load_chunks(const struct offline *o, const struct manifest *m
 		if (st == ST_OK)
 			st = image_load_chunk(loader, i, b.base, b.len, &fault);
 		buf_close(&b);
-		if (st == ST_OK || st == ST_NOMEM)
+		if (st == ST_OK || st == ST_NOMEM || st == ST_NO_FILES)
 			continue;
 		chunk_name_text(&name, text);
 		st = refuse(o, ST_CORRUPT, "state/%s: %s (offset %zu)", text, fault.what, fault.at);

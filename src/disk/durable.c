@@ -16,9 +16,10 @@ enum status durable_status(int error)
 	case ENOENT:
 		return ST_NOT_FOUND;
 	case ENOMEM:
+		return ST_NOMEM;
 	case EMFILE:
 	case ENFILE:
-		return ST_NOMEM;
+		return ST_NO_FILES;
 	default:
 		return ST_IO;
 	}

@@ -27,7 +27,7 @@ CHECKED enum status durable_sync_dir(const char *dir);
 /* Write all bytes to an open file; they are not synced. */
 CHECKED enum status durable_write(int fd, const void *bytes, size_t len);
 
-/* What errno means for a file: ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM (or no descriptor), ST_IO. */
+/* What errno means for a file: ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES, ST_IO. */
 enum status durable_status(int error);
 
 #endif

@@ -194,6 +194,12 @@ TEST(a_name_without_a_directory_is_in_this_one)
 	end(dir, path);
 }
 
+TEST(descriptor_exhaustion_is_not_out_of_memory)
+{
+	assert_string_equal(status_text(durable_status(EMFILE)), "too many open files");
+	assert_int_equal(durable_status(ENFILE), ST_NO_FILES);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -204,6 +210,7 @@ int main(void)
 	    cmocka_unit_test(a_name_that_may_not_last_is_an_error),
 	    cmocka_unit_test(a_name_that_cannot_be_had_leaves_nothing_behind),
 	    cmocka_unit_test(a_name_without_a_directory_is_in_this_one),
+	    cmocka_unit_test(descriptor_exhaustion_is_not_out_of_memory),
 	};
 
 	return RUN_TESTS(tests);
