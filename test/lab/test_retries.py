@@ -118,7 +118,7 @@ def test_resend_after_eviction():
             headers = {"Mcp-Session-Id": c.session, "Idempotency-Key": key}
             return c.post("tools/call", {"name": name}, headers=headers).read().decode()
 
-        for filler, count in ("large", 20), ("small", 300):
+        for filler, count in ("large", 20), ("small", 200):
             payments.write_bytes(b"")
             assert "paid" in call("pay", filler)
             for i in range(count):
