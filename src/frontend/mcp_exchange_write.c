@@ -79,6 +79,28 @@ static const char *why_not(enum status st)
 	                        : status_text(st);
 }
 
+/* The record could not be written through this node. If a read-only call needs it for an
+ * elicitation, respond with 503 so that the call is retried elsewhere. Continuing without the input
+ * would make the tool's reaction to that the final result. */
+static void on_begin_failed(struct exchange *x, enum status st)
+{
+	static const struct refusal unavailable = {
+	    503, RPC_REFUSED,
+	    "no quorum confirmed this call's request for input: try another node"};
+	struct queue *front = queue_front(&x->subscribers);
+
+	if (st == ST_INVALID || x->answered == NULL || !x->call.offer->read_only) {
+		on_not_begun(x, why_not(st));
+		return;
+	}
+	x->state = EXCHANGE_HELD;
+	/* An unrecorded call has at most one subscriber. An open stream gets the error instead. */
+	if (front != NULL &&
+	    !CONTAINER_OF(front, struct subscriber, in_exchange)->response->streams)
+		exchange_tell_none(x, &unavailable);
+	exchange_fail(x, unavailable.error, unavailable.why);
+}
+
 static void on_home(struct state_call *call, enum status st, const struct store_answer *answer)
 {
 	struct home *h = CONTAINER_OF(call, struct home, call);
@@ -89,8 +111,10 @@ static void on_home(struct state_call *call, enum status st, const struct store_
 	/* Another node made it when the same request came there: their records meet in it. */
 	if (st == ST_OK && (answer->result == RESULT_OK || answer->result == RESULT_EXISTS))
 		begin_record(x);
+	else if (st == ST_OK)
+		on_not_begun(x, store_result_text(answer->result));
 	else
-		on_not_begun(x, st == ST_OK ? store_result_text(answer->result) : why_not(st));
+		on_begin_failed(x, st);
 	free(h);
 	exchange_exit(x);
 }
@@ -264,7 +288,7 @@ static void on_appended(struct append *a, enum status st, const struct store_ans
 	exchange_enter(x);
 	x->writes--;
 	if (st != ST_OK && w->type == RECORD_BEGIN) {
-		on_not_begun(x, why_not(st));
+		on_begin_failed(x, st);
 		/* It may be written all the same, and nobody works on it. */
 		if (x->ended && (a->tries > 1 || st == ST_UNKNOWN))
 			exchange_record_end(x);
