@@ -169,7 +169,7 @@ void modern_return(struct tool_call *t);
 /* --- check_call.c ---------------------------------------------------------------------------- */
 
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error);
-void check_call_failed(const struct tool_call *t);
+void check_call_failed(const struct tool_call *t, const char *why);
 /* Who is connected does not wait in vain. */
 void check_call_waits(const struct tool_call *t);
 

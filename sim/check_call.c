@@ -104,7 +104,7 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 		stats->calls[SIM_CALL_ANSWERED]++;
 		check_done(t, text);
 	} else {
-		check_call_failed(t);
+		check_call_failed(t, text);
 	}
 }
 
@@ -129,14 +129,14 @@ static bool is_kept(const struct tool_call *t)
 	return c->balancer == BALANCER_REPEATS && !t->streams;
 }
 
-void check_call_failed(const struct tool_call *t)
+void check_call_failed(const struct tool_call *t, const char *why)
 {
 	const struct caller *c = t->caller;
 	struct world *w = c->world;
-	const char *why = t->failed == NULL ? "an error" : t->failed;
 
 	w->stats.calls[SIM_CALL_FAILED]++;
-	if (strstr(why, "unknown") != NULL)
+	callers_watch(w); /* the quorum may have been lost since the last tick */
+	if (t->failed != NULL && strstr(t->failed, "unknown") != NULL)
 		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and is unknown", c->session);
 	if (was_calm(t) || (was_served(t) && is_kept(t)))
 		world_fail(w, CHECK_CALL_ANSWERED, "call %" PRIu64 " failed in a %s cluster: %s",

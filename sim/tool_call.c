@@ -51,7 +51,7 @@ void tool_call_fail(struct tool_call *t, const char *why)
 	           tools_deed(w, t->number)->tool->name, t->number,
 	           mcp_version_name(t->caller->version), balancer_name(t->caller->balancer), why);
 	if (!t->cancelled)
-		check_call_failed(t);
+		check_call_failed(t, why);
 	rest(t);
 }
 
@@ -177,6 +177,8 @@ static void on_side(struct wire *wire, const struct wire_part *p)
 
 	if (p->news == WIRE_ANSWER && p->code == 202)
 		return;
+	world_tell(wire->world, NULL, "call-", "c%u: message for call %" PRIu64 ": HTTP %u %s",
+	           t->caller->at + 1, t->number, p->code, p->bytes);
 	t->silenced = true; /* it does not say that again */
 	if (p->code == 404)
 		tool_call_fail(t, "its session is unknown");
