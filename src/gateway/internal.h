@@ -86,11 +86,27 @@ struct mcp {
 	bool refuses;                         /* this node cannot say what those of others offer */
 	struct queue offers;                  /* of servers of others, as all nodes know them */
 	uint64_t process;                     /* this one, as the port tells it */
+	size_t retained_bytes;                /* sum of all struct retained */
 	int64_t ticked_us;
 };
 
 /* What a client is told at the beginning: mcp_hello() with what this node has. */
 json_t *mcp_greet(const struct mcp *m, enum mcp_version v);
+
+/* One holder's share of the node's memory budget for parsed requests. Zeroed: holds nothing. */
+struct retained {
+	struct mcp *mcp;
+	size_t bytes;
+};
+#define MCP_OVERLOADED \
+	"this attempt was not executed: pending requests have reached the node's memory limit"
+
+/* Charge a parsed message to the budget, replacing the previous charge of r. */
+void retained_charge(struct retained *r, struct mcp *m, json_t *message);
+void retained_release(struct retained *r);
+/* Whether the budget has room for r, which is already charged. Part of the budget is reserved for
+ * small messages. */
+bool retained_fits(const struct retained *r);
 
 /* --- guard.c ------------------------------------------------------------------------------- */
 
@@ -263,7 +279,8 @@ struct append {
 	struct frontend_place place; /* session and stream */
 	uint64_t keep;               /* newest events that stay; 0: all */
 	struct buf event;            /* owned */
-	unsigned tries;              /* so far */
+	bool marker;    /* create the dispatch marker with the ID place.session instead */
+	unsigned tries; /* so far */
 	/* What became of it: append_free(), or append_again() to try it a little later. */
 	void (*done)(struct append *a, enum status st, const struct store_answer *answer);
 };
@@ -283,6 +300,9 @@ bool old_session(const struct http_head *head, struct session_id *ret);
 uint64_t old_answers(struct mcp *m, const struct session_id *session);
 /* The address for messages, on its stream. */
 void old_tell_endpoint(struct response *r);
+
+/* The header, and the member in which a request within a session carries its value. */
+#define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
 /* --- records.c ------------------------------------------------------------------------------ */
 

@@ -140,17 +140,36 @@ def test_schema_validation_is_bounded():
     """expensive validation is rejected, and linear validation of a large argument succeeds"""
     properties = {"email": {"pattern": r"\S+@\S+\.\S+"}, "emails": {"items": {"$ref": "#/properties/email"}},
                   "unique": {"uniqueItems": True}, "rescan": {"allOf": [{"minLength": 1}] * 1000},
+                  "hex": {"pattern": "[0-9a-f]{512}"}, "lazy": {"pattern": r"\w{512,600}?"},
                   "blob": {"pattern": "^[A-Za-z0-9+/]*=*$", "minLength": 1}}
     tool = {"description": "t", "inputSchema": {"type": "object", "properties": properties},
             "annotations": {"readOnlyHint": True}, "command": ["sh", "-c", "cat >/dev/null; echo ran"]}
     hostile = {"unique": [[0] * 200 + [i] for i in range(400)], "rescan": "a" * 100000,
+               "hex": ("a" * 511 + " ") * 200, "lazy": ("a" * 511 + " ") * 200,
                "emails": ["a" * 200 + " a@b.c"] * 1000, "email": ("a" * 40000 + " ") * 10 + "@."}
     with Cluster() as c:
         c.serve({"t": tool})
         for name, value in hostile.items():
             assert "exceeded its work limit" in str(c.call("t", **{name: value})), name
-        reply = c.call("t", blob="A" * 4000000, emails=["ada@example.com"] * 1000, unique=list(range(400)))
+        reply = c.call("t", blob="A" * 4000000, hex="a" * 512, emails=["ada@example.com"] * 1000, unique=list(range(400)))
         assert reply["result"]["content"][0]["text"] == "ran", reply
+
+
+def test_pending_requests_are_bounded():
+    """large pending calls share a memory budget, which spares small calls and is released when they end"""
+    with Cluster() as c:
+        gate = pathlib.Path(c.directory, "gate")
+        scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
+        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
+                 for name, script in scripts.items()})
+        rows = [{}] * 480000
+        pending = [c.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
+                          headers={"Mcp-Session-Id": c.session}) for n in range(2)]
+        assert "memory limit" in str(c.call("quick", rows=rows))
+        assert "ran" in str(c.call("quick"))
+        gate.touch()
+        assert all("result" in next_event(response) for response in pending)
+        wait_until(lambda: "ran" in str(c.call("quick", rows=rows)), 30, "the budget is released")
 
 
 def test_authentication_precedes_the_body():

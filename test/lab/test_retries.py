@@ -2,6 +2,7 @@
 
 import collections
 import json
+import pathlib
 import socket
 
 from balancer import Balancer
@@ -9,6 +10,7 @@ from conversation import Conversation
 from lab import wait_until
 from mcp import PORT, Client, Tools
 from test_gateway import ERLMCP, Gateway
+from test_limits import Cluster
 from test_mcp import WRITE
 from test_mcp_failures import ask, begin
 from web import Handler, Web
@@ -41,6 +43,9 @@ class FaultyHandler(Handler):
         elif fault == "503 and session loss":
             self.server.sessions.clear()
             self.tell(503)
+        elif fault.endswith("with ID"):
+            self.tell(int(fault[:3]), {"jsonrpc": "2.0", "id": message["id"],
+                                       "error": {"code": -32603, "message": "Server not initialized"}})
         else:
             status, _, text = fault.partition(" ")
             self.tell(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
@@ -56,11 +61,12 @@ def faulty_server():
 def test_upstream_failures():
     """a mutating call is resent to an HTTP upstream only if the upstream did not run it"""
     ambiguous = ("500", "502", "503", "503 backend reset", "504", "301", "302", "303", "disconnect",
-                 "unusable event ID", "400 the browser session crashed")
+                 "unusable event ID", "400 the browser session crashed", "400 mail server not initialized",
+                 "400 with ID", "404 with ID")
     rejected = ("307", "308", "401", "404", "400 Bad Request: No valid session ID provided")
     cases = [*(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
              *(("remember", fault, 2, "resent") for fault in rejected),
-             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect")),
+             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect", "404 with ID")),
              ("remember", "429", 1, "HTTP 429"), ("remember", "crash", 1, UNKNOWN)]
     wrong = []
     with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
@@ -68,18 +74,21 @@ def test_upstream_failures():
             client = lab.talk()
             text = client.call(tool, fault=fault)
             client.close()
-            if web.deliveries[tool, fault] != deliveries or expected not in text:
+            if web.deliveries[tool, fault] != deliveries or expected not in text or "seek callback" in text:
                 wrong.append(f"{tool}, {fault}: {web.deliveries[tool, fault]} deliveries: {text}")
         assert not wrong, "\n".join(wrong)
 
 
-def test_bridge_after_503():
-    """after a 503 the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
-    with faulty_server() as web:
-        client = Conversation(ERLMCP, "stdio", "--connect", web.url)
-        text = client.call("remember", fault="503 and session loss")
-        client.close()
-        assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
+def test_bridge_after_session_loss():
+    """the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
+    for fault in "503 and session loss", "404":
+        with faulty_server() as web:
+            client = Conversation(ERLMCP, "stdio", "--connect", web.url)
+            text = client.call("remember", fault=fault)
+            assert UNKNOWN in text and web.deliveries.total() == 1, (text, web.deliveries)
+            client.ask("tools/list")
+            assert client.call("read", fault=fault) == "resent"
+            client.close()
 
 
 def test_resent_batch():
@@ -95,6 +104,28 @@ def test_resent_batch():
                                  "-H", f"Idempotency-Key: {key}", body=batch)
                 assert text.count("done") == 2, text
             assert sorted(lab.written()) == list(written), lab.written()
+
+
+def test_resend_after_eviction():
+    """a resent call does not run again after later calls evicted its record, by size or by count"""
+    with Cluster() as c:
+        payments = pathlib.Path(c.directory, "payments")
+        scripts = {"pay": f"echo paid | tee -a {payments}", "large": "printf %01000000d 0", "small": "echo 000"}
+        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", script]}
+                 for name, script in scripts.items()})
+
+        def call(name, key):
+            headers = {"Mcp-Session-Id": c.session, "Idempotency-Key": key}
+            return c.post("tools/call", {"name": name}, headers=headers).read().decode()
+
+        for filler, count in ("large", 20), ("small", 200):
+            payments.write_bytes(b"")
+            assert "paid" in call("pay", filler)
+            for i in range(count):
+                assert '"text":"000' in call(filler, str(i))
+            texts = [call("pay", filler) for _ in range(2)]
+            assert payments.read_bytes() == b"paid\n", f"the call ran again after {filler} results"
+            assert all("It was not run again" in text for text in texts), texts
 
 
 class Service(Balancer):

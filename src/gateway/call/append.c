@@ -5,6 +5,13 @@
 
 #include "gateway/internal.h"
 
+/* A dispatch marker is an empty session. No client has this principal, so markers are inaccessible
+ * to clients and count against a session quota of their own. */
+static const uint8_t marker_principal[] = "markers";
+static const struct session_attrs marker_attrs = {.principal = marker_principal,
+                                                  .principal_len = sizeof marker_principal - 1,
+                                                  .ttl_ms = MCP_KEPT_US / 1000};
+
 static void on_appended(struct state_call *call, enum status st, const struct store_answer *answer)
 {
 	struct append *a = CONTAINER_OF(call, struct append, call);
@@ -20,8 +27,11 @@ static void send(struct append *a)
 	a->call.head.request_id = (const uint8_t *)a->id;
 	a->call.head.request_id_len = sizeof a->id;
 	a->call.done = on_appended;
-	state_append(frontend_state(a->mcp->frontend), &a->call, a->place.stream, a->keep,
-	             buf_view(&a->event));
+	if (a->marker)
+		state_create(frontend_state(a->mcp->frontend), &a->call, &marker_attrs);
+	else
+		state_append(frontend_state(a->mcp->frontend), &a->call, a->place.stream, a->keep,
+		             buf_view(&a->event));
 }
 
 void append_begin(struct append *a)

@@ -79,6 +79,28 @@ static const char *why_not(enum status st)
 	                        : status_text(st);
 }
 
+/* The record could not be written through this node. If a read-only call needs it for an
+ * elicitation, respond with 503 so that the call is retried elsewhere. Continuing without the input
+ * would make the tool's reaction to that the final result. */
+static void on_begin_failed(struct exchange *x, enum status st)
+{
+	static const struct refusal unavailable = {
+	    503, RPC_REFUSED,
+	    "no quorum confirmed this call's request for input: try another node"};
+	struct queue *front = queue_front(&x->subscribers);
+
+	if (st == ST_INVALID || x->answered == NULL || !x->call.offer->read_only) {
+		on_not_begun(x, why_not(st));
+		return;
+	}
+	x->state = EXCHANGE_HELD;
+	/* An unrecorded call has at most one subscriber. An open stream gets the error instead. */
+	if (front != NULL &&
+	    !CONTAINER_OF(front, struct subscriber, in_exchange)->response->streams)
+		exchange_tell_none(x, &unavailable);
+	exchange_fail(x, unavailable.error, unavailable.why);
+}
+
 static void on_home(struct state_call *call, enum status st, const struct store_answer *answer)
 {
 	struct home *h = CONTAINER_OF(call, struct home, call);
@@ -89,8 +111,10 @@ static void on_home(struct state_call *call, enum status st, const struct store_
 	/* Another node made it when the same request came there: their records meet in it. */
 	if (st == ST_OK && (answer->result == RESULT_OK || answer->result == RESULT_EXISTS))
 		begin_record(x);
+	else if (st == ST_OK)
+		on_not_begun(x, store_result_text(answer->result));
 	else
-		on_not_begun(x, st == ST_OK ? store_result_text(answer->result) : why_not(st));
+		on_begin_failed(x, st);
 	free(h);
 	exchange_exit(x);
 }
@@ -264,7 +288,7 @@ static void on_appended(struct append *a, enum status st, const struct store_ans
 	exchange_enter(x);
 	x->writes--;
 	if (st != ST_OK && w->type == RECORD_BEGIN) {
-		on_not_begun(x, why_not(st));
+		on_begin_failed(x, st);
 		/* It may be written all the same, and nobody works on it. */
 		if (x->ended && (a->tries > 1 || st == ST_UNKNOWN))
 			exchange_record_end(x);
@@ -292,6 +316,67 @@ void exchange_record_end(struct exchange *x)
 void exchange_record_later(struct exchange *x)
 {
 	exchange_append(x, &(struct record_event){.type = RECORD_LATER});
+}
+
+/* --- Dispatch markers ----------------------------------------------------------------------- */
+
+static void dispatch_if_first(struct exchange *x, enum store_result result)
+{
+	char why[160];
+
+	if (result == RESULT_OK) {
+		exchange_give(x, x->call.offer);
+	} else if (result == RESULT_EXISTS) {
+		exchange_excuse(x, "Outcome unknown: this call was already received, and its "
+		                   "result is no longer stored. It was not run again.");
+	} else {
+		(void)snprintf(why, sizeof why, "the cluster cannot keep this request: %s",
+		               store_result_text(result));
+		exchange_fail(x, RPC_REFUSED, why);
+	}
+}
+
+static void on_marked(struct append *a, enum status st, const struct store_answer *answer)
+{
+	struct exchange *x = CONTAINER_OF(a, struct write, append)->exchange;
+	const bool wanted = x->marking;
+
+	if (wanted && st != ST_OK && st != ST_CLOSED && st != ST_INVALID) {
+		append_again(a);
+		return;
+	}
+	exchange_enter(x);
+	x->writes--;
+	x->marking = false;
+	if (wanted && st == ST_OK)
+		dispatch_if_first(x, answer->result);
+	else if (wanted && st == ST_INVALID)
+		exchange_fail(x, RPC_REFUSED, status_text(st));
+	append_free(a);
+	exchange_exit(x);
+}
+
+void exchange_mark_dispatch(struct exchange *x)
+{
+	struct write *w = calloc(1, sizeof *w);
+	char session[SESSION_ID_TEXT];
+	uint64_t id[2] = {exchange_digest(x->mcp, x->request)};
+	json_t *scope;
+
+	session_id_text(&x->session.id, session);
+	scope = json_pack("{s:s}", "marker", session);
+	assert(w != NULL && scope != NULL); /* see exchange_append() */
+	id[1] = exchange_digest(x->mcp, scope);
+	json_decref(scope);
+	w->exchange = x;
+	w->append.mcp = x->mcp;
+	w->append.marker = true;
+	memcpy(w->append.place.session.bytes, id, sizeof id);
+	w->append.done = on_marked;
+	buf_init(&w->append.event, 0);
+	x->marking = true;
+	x->writes++;
+	append_begin(&w->append);
 }
 
 /* --- What time brings ----------------------------------------------------------------------- */
