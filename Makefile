@@ -54,7 +54,7 @@ check: ## the part of `make test` that needs neither root nor network namespaces
 test: deps-test ## with sanitizers: unit tests, simulator, a real partition, official MCP clients
 	@python3 -B tools/run_tests.py test
 
-test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/testing.md)
+test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/container-deps.sh)
 	@$(if $(call selected,operations),tools/browser-deps.sh)
 	@$(if $(call selected,operations),tools/release-before.sh >/dev/null || [ $$? = 77 ])
@@ -89,14 +89,14 @@ bench-mcp: ## gateway latency, and other MCP servers: build/bench/mcp.md (13 min
 sim: build ## SEEDS=200 whole clusters in virtual time: prints a table of what was done to them
 	@"$(BUILD)/release/sim/sim" --seeds "$(SEEDS)" --jobs "$(JOBS)" --table
 
-sim-report: build ## SEEDS=10000 worlds on all cores: writes the table of doc/testing.md (SEEDS has to be given)
+sim-report: build ## SEEDS=10000 worlds on all cores: writes the table of doc/internals/testing.md (SEEDS has to be given)
 	@tools/sim-report.sh "$(SEEDS)"
 
-model: ## check doc/model exhaustively, and that each dropped rule is noticed (2 minutes)
+model: ## check doc/internals/model exhaustively, and that each dropped rule is noticed (2 minutes)
 	@tools/model.sh "$(BUILD)/model"
 
-mutants: ## plant bugs in a copy, one by one: each must be caught (table in doc/testing.md)
-	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)" --document doc/testing.md
+mutants: ## plant bugs in a copy, one by one: each must be caught (table in doc/internals/testing.md)
+	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)" --document doc/internals/testing.md
 
 fuzz: ## SECONDS=30 of libFuzzer for each decoder
 	@tools/fuzz.sh "$(SECONDS)"
@@ -125,7 +125,7 @@ package: build ## a Debian package in build/package
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/package.sh "$(BUILD)/release" "$(BUILD)/package"
 
-release: build ## a release of this commit: its files in build/dist, and its tag (doc/releasing.md)
+release: build ## a release of this commit: its files in build/dist, and its tag (doc/internals/releasing.md)
 	@tools/deps.sh tools/packages-image.txt
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/release.sh "$(BUILD)/dist"

@@ -30,14 +30,14 @@ http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 gmp_dep = cc.find_library('gmp')
 m_dep = cc.find_library('m')
 
-# src/consensus depends on internals of this exact release (doc/decisions/0003). The header is
+# src/consensus depends on internals of this exact release (doc/internals/decisions/0003). The header is
 # checked too, because it can come from a different installation than the pkg-config file.
 raft_dep = dependency('raft', version: '==0.22.1', required: false)
 if not raft_dep.found() or not cc.compiles('''#include <raft.h>
     _Static_assert(RAFT_VERSION_NUMBER == 2201, "unsupported libraft");''',
     dependencies: raft_dep, name: 'libraft is 0.22.1')
   error('erlmcp requires exactly libraft 0.22.1. Run `make deps` to install it (from backports ' +
-    'on Debian 12). See doc/decisions/0003-libraft-behind-a-guard.md.')
+    'on Debian 12). See doc/internals/decisions/0003-libraft-behind-a-guard.md.')
 endif
 
 ei_dep = declare_dependency(

@@ -29,11 +29,11 @@ install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
 
 # The runbooks, and what they refer to, as a skill for agents.
 skill=$root/skills/erlmcp-runbooks
-install -d "$skill/runbooks" "$skill/reference" "$skill/protocol"
-install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md doc/RAFT_CONSENSUS.md "$skill/"
-install -m 644 doc/runbooks/*.md "$skill/runbooks/"
-install -m 644 doc/reference/*.md "$skill/reference/"
-install -m 644 doc/protocol/session-state.md "$skill/protocol/"
+for page in doc/RAFT_CONSENSUS.md doc/runbooks/*.md doc/reference/*.md doc/operations/*.md \
+	doc/troubleshooting/*.md doc/internals/protocol/session-state.md; do
+	install -D -m 644 "$page" "$skill/${page#doc/}"
+done
+install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md "$skill/"
 
 # An operator's settings outlive an upgrade.
 for file in vm.args sys.config; do

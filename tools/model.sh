@@ -1,10 +1,10 @@
 #!/bin/sh
-# Checks the models of doc/model exhaustively, then once more without each rule: those must fail
-# with the expected invariant. Prints the table of doc/model/README.md; needs spin and 2 GB.
+# Checks the models of doc/internals/model exhaustively, then once more without each rule: those must fail
+# with the expected invariant. Prints the table of doc/internals/model/README.md; needs spin and 2 GB.
 #   tools/model.sh BUILD_DIR
 set -eu
 build=$(mkdir -p "$1" && realpath "$1")
-cd "$(dirname "$0")/../doc/model"
+cd "$(dirname "$0")/../doc/internals/model"
 models=$PWD
 memory_mb=8000
 seconds_max=600

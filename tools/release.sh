@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes a release of this commit: its files in DIRECTORY, and its tag. doc/releasing.md
+# Makes a release of this commit: its files in DIRECTORY, and its tag. doc/internals/releasing.md
 # tools/release.sh DIRECTORY
 set -eu
 cd "$(dirname "$0")/.."

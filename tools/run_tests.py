@@ -1,4 +1,4 @@
-"""Build and run one tier of tests (doc/testing.md).
+"""Build and run one tier of tests (doc/internals/testing.md).
 
     run_tests.py check | test | system [AREA...] | release
 

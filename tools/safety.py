@@ -1,10 +1,10 @@
-"""The tables of doc/safety.md, made of doc/safety.txt, and a check that nothing in them is made up.
+"""The tables of doc/internals/safety.md, made of doc/internals/safety.txt, and a check that nothing in them is made up.
 
-  safety.py --write   puts the tables into doc/safety.md
+  safety.py --write   puts the tables into doc/internals/safety.md
   safety.py --check   fails when a name no longer exists, or the tables are out of date
 
 Names are looked up where they live: functions and tests in their files, checkers in sim/checkers/check.h,
-invariants in doc/model, planted bugs in test/mutants, quoted words in their document. And the other
+invariants in doc/internals/model, planted bugs in test/mutants, quoted words in their document. And the other
 way round: each checker, each planted bug and each promise in bold of the README must be in a table.
 """
 
@@ -13,8 +13,8 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-SOURCE = ROOT / "doc" / "safety.txt"
-DOCUMENT = ROOT / "doc" / "safety.md"
+SOURCE = ROOT / "doc" / "internals" / "safety.txt"
+DOCUMENT = ROOT / "doc" / "internals" / "safety.md"
 BEGIN, END = "<!-- safety:begin -->", "<!-- safety:end -->"
 WORDS = ("promise", "said", "kept-by", "checker", "test", "mutant")
 NEEDED = ("said", "kept-by", "checker", "test")
@@ -96,7 +96,7 @@ def wrong_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):
     kind, _, invariant = name.partition(" ")
     if kind != "model":
         return None if name in checkers else "no such checker"
-    models = "".join(path.read_text() for path in sorted((ROOT / "doc/model").glob("*.pml")))
+    models = "".join(path.read_text() for path in sorted((ROOT / "doc/internals/model").glob("*.pml")))
     return None if f"/* {invariant} */" in models else "no such invariant"
 
 

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Runs many simulated worlds and writes what they went through into doc/testing.md, between its
+# Runs many simulated worlds and writes what they went through into doc/internals/testing.md, between its
 # markers: tools/sim-report.sh SEEDS. Fails, and names the seeds, when a world failed.
 set -eu
 cd "$(dirname "$0")/.."
 seeds=$1
 build=${BUILD:-build}
-doc=doc/testing.md
+doc=doc/internals/testing.md
 report=$build/sim-report.txt
 commit=$(git rev-parse --short=12 HEAD)
 git diff --quiet HEAD -- src sim || commit="$commit, with changes"

@@ -58,10 +58,10 @@ def test_image():
 
 
 def test_version():
-    """this version stands first in CHANGELOG.md, and with its state's version in doc/reference/upgrade.md"""
+    """this version stands first in CHANGELOG.md, and with its state's version in doc/operations/upgrading.md"""
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
     assert re.findall(r"^## (\S+)", read("CHANGELOG.md"), re.MULTILINE)[0] == version
-    assert f"\n| {version} | " in read("doc", "reference", "upgrade.md")
+    assert f"\n| {version} | " in read("doc", "operations", "upgrading.md")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """What the load's clients asked and were told, as a history for lincheck.
 
-The format is that of doc/protocol/history.md.
+The format is that of doc/internals/protocol/history.md.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""MCP servers of others behind erlmcp, as they are: doc/gateway.md."""
+"""MCP servers of others behind erlmcp, as they are: doc/guides/upstream-servers.md."""
 
 import json
 import os

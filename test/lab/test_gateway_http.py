@@ -1,4 +1,4 @@
-"""MCP servers that have a URL behind erlmcp, and a file of servers that changes: doc/gateway.md."""
+"""MCP servers that have a URL behind erlmcp, and a file of servers that changes: doc/guides/upstream-servers.md."""
 
 import contextlib
 import json

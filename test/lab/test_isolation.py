@@ -1,4 +1,4 @@
-"""Which clients share an upstream instance: "Client isolation" in doc/gateway.md."""
+"""Which clients share an upstream instance: "Client isolation" in doc/guides/upstream-servers.md."""
 
 import concurrent.futures
 import contextlib

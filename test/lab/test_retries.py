@@ -1,4 +1,4 @@
-"""Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/mcp.md."""
+"""Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/reference/mcp.md."""
 
 import collections
 import json

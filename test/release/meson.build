@@ -1,4 +1,4 @@
-# Long runs for `make test-release`. doc/testing.md names the short instance of each that CI runs.
+# Long runs for `make test-release`. doc/internals/testing.md names the short instance of each that CI runs.
 kills = files('../lab/kills.py')
 long_runs = {
   'soak on a lossy network': [files('../lab/soak.py'), '--minutes', '10'],

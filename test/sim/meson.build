@@ -1,4 +1,4 @@
-# Whole clusters in virtual time (doc/testing.md). Each kept schedule once made a check fail.
+# Whole clusters in virtual time (doc/internals/testing.md). Each kept schedule once made a check fail.
 foreach name : ['answer-while-promoted', 'claimed-and-left', 'forwarded-twice', 'corrupt-entry', 'corrupt-term', 'dies-after-commit', 'disk-hangs', 'fetch-outlived', 'flood', 'flood-in-turn', 'lagging-successor', 'learner-cannot-vote', 'left-behind', 'memory-moves', 'new-owners', 'newcomer-leads', 'older-release', 'only-voter-power', 'only-voter-stop', 'power-while-appends-wait', 'refused-second-sending',
   'slow-relay', 'snapshot-configuration', 'snapshot-lost', 'spare-left', 'standby-leads', 'stop-across-healing', 'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)

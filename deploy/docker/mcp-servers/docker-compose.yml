@@ -1,5 +1,5 @@
 # Three nodes in front of MCP servers that are programs for Node.js. `make image-nodejs` makes the image;
-# doc/reference/containers.md explains.
+# doc/operations/docker.md explains.
 #
 # From the environment, or a file .env beside this one:
 #   ERLANG_COOKIE   the cluster's secret (needed)

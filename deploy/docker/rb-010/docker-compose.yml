@@ -1,5 +1,5 @@
 # Three nodes with the names of RB-010: containers erlmcp_node1 to erlmcp_node3 on the
-# network erlmcp-net. `make image` makes the image; doc/reference/containers.md explains.
+# network erlmcp-net. `make image` makes the image; doc/operations/docker.md explains.
 #
 # From the environment, or a file .env beside this one:
 #   ERLANG_COOKIE       the cluster's secret (needed)

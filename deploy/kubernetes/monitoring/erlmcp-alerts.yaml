@@ -115,7 +115,7 @@ spec:
           annotations:
             summary: "Members have different states"
             description: "{{ $labels.instance }} compared all members and found a difference."
-            runbook: doc/reference/sync.md
+            runbook: doc/operations/consistency.md
             escalation: CTO, at once
 
         - alert: ErlmcpMemoryDamaged
@@ -125,7 +125,7 @@ spec:
           annotations:
             summary: "A node's memory changed by itself"
             description: "{{ $labels.instance }} is fenced until it has started over with the others' state."
-            runbook: doc/reference/sync.md
+            runbook: doc/operations/consistency.md
             escalation: CTO, at once
 
         - alert: ErlmcpTwoClusters
@@ -136,7 +136,7 @@ spec:
           annotations:
             summary: "Nodes of two clusters in one network"
             description: "The members of {{ $labels.job }} name more than one cluster id: one half was given up, and is back."
-            runbook: doc/reference/recovery.md
+            runbook: doc/operations/recovery.md
             escalation: engineering lead, 2 minutes
 
         - alert: ErlmcpHealStuck

@@ -1,4 +1,4 @@
-# Production, and MCP servers behind it that are programs (doc/gateway.md): the image with Node.js, the file
+# Production, and MCP servers behind it that are programs (doc/guides/upstream-servers.md): the image with Node.js, the file
 # mcp.json beside this one, and a cache. A changed mcp.json is taken within two minutes; no pod is started again.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -1,4 +1,4 @@
-# Production: each member on a host of its own. doc/reference/kubernetes.md has what else it needs.
+# Production: each member on a host of its own. doc/operations/kubernetes.md has what else it needs.
 #
 # Where the image is, if the hosts do not have it already as erlmcp:latest:
 #   images:
