@@ -1,7 +1,7 @@
-"""Proof that all members have the same state, on real nodes. Vocabulary: lab.py.
+"""Consistency checks on real nodes. See lab.py for the harness.
 
-A bit of one node's memory is flipped from outside, as broken memory does; it is found, named, and the
-node starts over with the others' state.
+The tests flip a bit in a node's memory to simulate a hardware fault. The cluster must detect and
+report the corruption, and resync the node.
 """
 
 import json
@@ -18,13 +18,14 @@ SESSIONS = 6
 
 
 def stored(text):
-    """A value as it stands in the store: behind its key, in external term format. Other copies, in
-    the log or in messages, have its length in between."""
+    """Encode a value as the store holds it: directly after its key, in external term format.
+
+    Copies in the log or in messages do not match, because a length follows the key there."""
     return b"k\x83m" + len(text).to_bytes(4, "big") + text.encode()
 
 
 def flip(pid, needle):
-    """Flip the last bit of these bytes on the process's heap; returns how many copies there are."""
+    """Flip the last bit of every match on the process's heap and return the number of matches."""
     copies = 0
     with open(f"/proc/{pid}/maps", encoding="ascii") as file:
         heaps = [line.split()[0] for line in file if "[heap]" in line]
@@ -39,55 +40,55 @@ def flip(pid, needle):
     return copies
 
 
-class Audited(Cluster):
+class PopulatedCluster(Cluster):
     """A cluster with a few sessions, whose values are easily found in memory."""
 
     def __enter__(self):
         super().__enter__()
         self.ids = []
         for number in range(SESSIONS):
-            said = self.nodes[0].insist(
+            output = self.nodes[0].insist(
                 f'erlmcp_session:create({number}, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')
-            self.ids.append(NAME.search(said).group(0)[3:-3])
-            said = self.nodes[0].insist(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
+            self.ids.append(NAME.search(output).group(0)[3:-3])
+            output = self.nodes[0].insist(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
                                         f'<<"{VALUE}{number}">>).')
-            assert said == "ok", said
-        self.compared(1)
+            assert output == "ok", output
+        self.wait_consistent(1)
         return self
 
     def validate(self, node):
         return self.node(node).eval("erlmcp_session_ha:validate_consistency().")
 
-    def compared(self, node, but=()):
-        """Await a comparison of all members but these, which must find no difference."""
-        def whole():
-            said = self.validate(node)
-            assert "damaged" not in said and "memory_changed" not in said, said
-            missing = [f"{{'{name}',unreachable}}" for name in but]
-            return "status => consistent" in said and (
-                f"not_compared => [{','.join(missing)}]" in said) and said
-        return wait_until(whole, PATIENCE_S, f"{node}: all but {list(but)} are compared and equal")
+    def wait_consistent(self, node, excluded=()):
+        """Wait for a successful consistency check of all members except the excluded ones."""
+        def is_consistent():
+            output = self.validate(node)
+            assert "damaged" not in output and "memory_changed" not in output, output
+            missing = [f"{{'{name}',unreachable}}" for name in excluded]
+            return "status => consistent" in output and (
+                f"not_compared => [{','.join(missing)}]" in output) and output
+        return wait_until(is_consistent, PATIENCE_S, f"{node}: all members except {list(excluded)} are consistent")
 
     def damage(self, node, number):
         """Flip a bit of that session's value in that node's memory."""
         assert flip(node.pid(), stored(f"{VALUE}{number}")) == 1, "its value is not in memory"
 
     @staticmethod
-    def started_over(node, since):
+    def has_rejoined(node, since):
         return node.log.grep("rejoins as a new incarnation", since)
 
     def wait_replaced(self, node, since):
-        wait_until(lambda: self.started_over(node, since), PATIENCE_S, f"{node} starts over")
+        wait_until(lambda: self.has_rejoined(node, since), PATIENCE_S, f"{node} rejoins")
         self.wait_all_see_all()
 
-    def shows(self, node, number):
+    def has_value(self, node, number):
         return f"{VALUE}{number}" in self.node(node).insist(
             f'erlmcp_session:get(<<"{self.ids[number]}">>).')
 
 
-def nothing_found(said):
-    """Were all compared, and equal?"""
-    return "status => consistent" in said and "not_compared => []" in said
+def all_consistent(output):
+    """Return whether the check covered all members and found no divergence."""
+    return "status => consistent" in output and "not_compared => []" in output
 
 
 def assert_no_divergence(output):
@@ -97,66 +98,66 @@ def assert_no_divergence(output):
 
 @steady
 def test_consistent():
-    """all doors tell that three nodes are equal at one index; without one of them it is named"""
-    with Audited(3) as c:
-        said = c.compared(2)
-        assert f"sessions => {SESSIONS + 1}" in said, said
-        assert all(node.name in said for node in c.nodes), said
+    """eval, rpc and a full sync report consistent replicas, and an unreachable member is listed"""
+    with PopulatedCluster(3) as c:
+        output = c.wait_consistent(2)
+        assert f"sessions => {SESSIONS + 1}" in output, output
+        assert all(node.name in output for node in c.nodes), output
         rpc = c.nodes[2].run("erlmcp", "rpc", "erlmcp_session_ha", "validate_consistency")
         assert_no_divergence(rpc.stdout + rpc.stderr)
         premise("status => consistent" in rpc.stdout, rpc.stdout + rpc.stderr)
-        said = c.nodes[0].eval("erlmcp_cluster_sync:trigger_full_sync().")
-        assert_no_divergence(said)
-        premise(said.count("action => verified") == 3, said)
-        gone = c.follower()
-        left = c.others(gone)[0]
-        gone.kill9()
-        wait_until(lambda: left.state() == "degraded", PATIENCE_S, "it is lost")
-        c.compared(left, but=[gone.name])
+        output = c.nodes[0].eval("erlmcp_cluster_sync:trigger_full_sync().")
+        assert_no_divergence(output)
+        premise(output.count("action => verified") == 3, output)
+        killed = c.follower()
+        survivor = c.others(killed)[0]
+        killed.kill9()
+        wait_until(lambda: survivor.state() == "degraded", PATIENCE_S, "the killed node is unreachable")
+        c.wait_consistent(survivor, excluded=[killed.name])
 
 
 @steady
-def test_flipped_bit_is_named():
-    """a comparison finds a flipped bit: node and session are named, the node starts over and is whole"""
-    with Audited(3, ERLMCP_SCRUB_INTERVAL="0") as c:
+def test_flipped_bit_is_reported():
+    """a consistency check reports the corrupted node and session, and a resync restores the data"""
+    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
         victim = c.follower()
         other = c.others(victim)[0]
         since = victim.log.mark()
         c.damage(victim, 3)
-        said = c.validate(other)
-        assert not nothing_found(said) or c.started_over(victim, since), said
-        premise(said.startswith("{error") and "what => memory_changed" in said, said)
-        assert c.ids[3] in said and f"node => '{victim.name}'" in said, said
+        output = c.validate(other)
+        assert not all_consistent(output) or c.has_rejoined(victim, since), output
+        premise(output.startswith("{error") and "what => memory_changed" in output, output)
+        assert c.ids[3] in output and f"node => '{victim.name}'" in output, output
         c.wait_replaced(victim, since)
         assert victim.log.grep("ALARM: memory changed by itself.*" + c.ids[3], since)
         with open(victim.data + "/flight.log", encoding="utf-8") as file:
             kept = [json.loads(line) for line in file if "memory changed by itself" in line]
         assert kept and c.ids[3] in kept[0]["why"]
-        c.compared(victim)
+        c.wait_consistent(victim)
         for number in range(SESSIONS):
-            assert c.shows(victim, number)
+            assert c.has_value(victim, number)
 
 
 @steady
-def test_full_sync_sees_the_end():
-    """a full synchronisation waits for the member that it had replaced, and proves its new state"""
-    with Audited(3, ERLMCP_SCRUB_INTERVAL="0") as c:
+def test_full_sync_waits_for_resync():
+    """a full sync waits for the member that it resyncs, and verifies the new state"""
+    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
         victim = c.follower()
         since = victim.log.mark()
         c.damage(victim, 3)
         done = c.others(victim)[0].run("erlmcp-admin", "cluster", "sync", "--full",
                                       timeout=2 * PATIENCE_S)
-        said = done.stdout
-        assert said.count("action => verified") < 3 or c.started_over(victim, since), said
-        assert said.count("action => replaced") <= 1, said
-        premise(done.returncode == 0 and said.startswith("{ok"), said + done.stderr)
-        premise(said.count("action => verified") == 2 and "action => replaced" in said, said)
+        output = done.stdout
+        assert output.count("action => verified") < 3 or c.has_rejoined(victim, since), output
+        assert output.count("action => replaced") <= 1, output
+        premise(done.returncode == 0 and output.startswith("{ok"), output + done.stderr)
+        premise(output.count("action => verified") == 2 and "action => replaced" in output, output)
         assert victim.log.grep("rejoins as a new incarnation", since), "it was not replaced"
         premise(victim.state() == "serving", f"{victim} does not serve")
-        assert c.shows(victim, 3)
-        assert len(set(re.findall(r'digest => <<"(\w+)">>', said))) == 1, said
-        assert len(set(re.findall(r"index => (\d+)", said))) == 1, said
-        # Damaged itself, a node says so before it starts over.
+        assert c.has_value(victim, 3)
+        assert len(set(re.findall(r'digest => <<"(\w+)">>', output))) == 1, output
+        assert len(set(re.findall(r"index => (\d+)", output))) == 1, output
+        # A node that finds its own state corrupted reports that before it resyncs.
         c.wait_all_see_all()
         leader = c.leader()
         victim = next(node for node in c.others(victim) if node != leader)
@@ -164,50 +165,50 @@ def test_full_sync_sees_the_end():
         c.damage(victim, 2)
         done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
                           timeout=2 * PATIENCE_S)
-        assert done.stdout.count("action => verified") < 3 or c.started_over(victim, since), done.stdout
+        assert done.stdout.count("action => verified") < 3 or c.has_rejoined(victim, since), done.stdout
         premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
         assert done.returncode != 0, done.returncode
         c.wait_replaced(victim, since)
 
 
-def test_scrub_finds_the_leaders_damage():
-    """nobody asks: the leader finds its own damage, hands over, starts over, and nothing is lost"""
-    with Audited(3, ERLMCP_SCRUB_INTERVAL="2") as c:
+def test_scrub_detects_leader_corruption():
+    """the leader's background scrub detects corruption, and the leader resyncs without data loss"""
+    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="2") as c:
         leader = c.leader()
         since = leader.log.mark()
         c.damage(leader, 1)
         c.wait_replaced(leader, since)
-        c.compared(leader)
-        assert c.shows(leader, 1)
+        c.wait_consistent(leader)
+        assert c.has_value(leader, 1)
 
 
 @steady
 def test_no_majority_no_reset():
-    """two of three are damaged: both are fenced, nobody starts over, the third one's state is kept"""
-    with Audited(3, ERLMCP_SCRUB_INTERVAL="0") as c:
+    """if two of three replicas are corrupted, both are fenced and no node discards its state"""
+    with PopulatedCluster(3, ERLMCP_SCRUB_INTERVAL="0") as c:
         victims = c.others(c.leader())
         for victim in victims:
             c.damage(victim, 2)
-        said = c.validate(c.leader())
-        assert not nothing_found(said), said
-        assert not any(node.log.grep("rejoins as a new incarnation") for node in c.nodes), said
-        premise("majority => false" in said and said.count("outcome => damaged") == 2, said)
+        output = c.validate(c.leader())
+        assert not all_consistent(output), output
+        assert not any(node.log.grep("rejoins as a new incarnation") for node in c.nodes), output
+        premise("majority => false" in output and output.count("outcome => damaged") == 2, output)
         for victim in victims:
             c.wait_fenced(victim)
-        c.pass_time(4)  # they call for a comparison again
+        c.pass_time(4)  # long enough for another consistency check
         for victim in victims:
             assert not victim.log.grep("rejoins as a new incarnation")
-        # Their disks are sound: a restart loads the state from there.
+        # The disks are intact, so a restart restores the state.
         for victim in victims:
             victim.restart()
             c.wait_serving(victim)
-        c.compared(1)
+        c.wait_consistent(1)
 
 
 @steady
 def test_sync_status():
-    """how far each member is, for operators: a table, JSON, lines, and a node that comes back"""
-    with Audited(3) as c:
+    """`cluster sync` reports replication progress as a table, as JSON and with --watch"""
+    with PopulatedCluster(3) as c:
         done = c.nodes[0].run("erlmcp-admin", "cluster", "sync", "--full")
         assert_no_divergence(done.stdout + done.stderr)
         premise(done.returncode == 0 and "verified" in done.stdout, done.stdout + done.stderr)
@@ -216,31 +217,31 @@ def test_sync_status():
         report = json.loads(done.stdout)
         premise([n["state"] for n in report["nodes"]].count("in_sync") == 2, report)
         assert len({n["verified_digest"] for n in report["nodes"]}) == 1, report
-        # Index and digest name one state, wherever they are told.
+        # All interfaces must report the same digest for the same index.
         before = c.nodes[0].told()["store"]
-        said = c.compared(1)
+        output = c.wait_consistent(1)
         status = c.nodes[0].told()
-        told = re.search(r"index => (\d+)", said).group(1), re.search(r'(\w{16})">>', said).group(1)
+        checkpoint = re.search(r"index => (\d+)", output).group(1), re.search(r'(\w{16})">>', output).group(1)
         # A new leader writes an entry of its own.
-        premise(told[0] == str(before["index"]), f"{told} {before}")
-        assert told[1] == before["digest"], f"{told} {before}"
-        assert (status["audit"]["index"], status["audit"]["digest"]) == (int(told[0]), told[1])
+        premise(checkpoint[0] == str(before["index"]), f"{checkpoint} {before}")
+        assert checkpoint[1] == before["digest"], f"{checkpoint} {before}"
+        assert (status["audit"]["index"], status["audit"]["digest"]) == (int(checkpoint[0]), checkpoint[1])
 
         def verified():
             audit = c.nodes[0].told()["audit"]
-            return audit["verified_index"] == int(told[0]) and audit
-        audit = wait_until(verified, PATIENCE_S, f"index {told[0]} is told as verified")
-        assert audit["verified_digest"] == told[1]
-        gone = c.follower()
-        left = c.others(gone)[0]
-        gone.kill9()
-        wait_until(lambda: left.state() == "degraded", PATIENCE_S, "it is lost")
-        wait_until(lambda: re.search(gone.name + r" +unreachable",
-                                     left.run("erlmcp-admin", "cluster", "sync").stdout),
-                   PATIENCE_S, f"{left} tells that {gone} is unreachable")
-        gone.start()
-        wait_until(lambda: left.state() == "serving", PATIENCE_S, "it is back")
-        done = left.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * PATIENCE_S)
+            return audit["verified_index"] == int(checkpoint[0]) and audit
+        audit = wait_until(verified, PATIENCE_S, f"index {checkpoint[0]} is reported as verified")
+        assert audit["verified_digest"] == checkpoint[1]
+        killed = c.follower()
+        survivor = c.others(killed)[0]
+        killed.kill9()
+        wait_until(lambda: survivor.state() == "degraded", PATIENCE_S, "the killed node is unreachable")
+        wait_until(lambda: re.search(killed.name + r" +unreachable",
+                                     survivor.run("erlmcp-admin", "cluster", "sync").stdout),
+                   PATIENCE_S, f"{survivor} reports {killed} as unreachable")
+        killed.start()
+        wait_until(lambda: survivor.state() == "serving", PATIENCE_S, "the killed node has rejoined")
+        done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * PATIENCE_S)
         premise("all 3 members are in step" in done.stdout, done.stdout + done.stderr)
 
 

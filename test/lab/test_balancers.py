@@ -1,4 +1,4 @@
-"""The balancers of deploy/balancers, the real ones, while nodes die under official clients: kills.py, in short."""
+"""Node failures behind the load balancers of deploy/balancers: a short run of kills.py with official clients."""
 
 import json
 import os
@@ -14,20 +14,20 @@ KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
 
 
-def dies_behind(balancer):
-    counts, twice = run(os.environ["LAB_BUILD"], balancer, KILLS, CLIENTS)
+def check_failover(balancer):
+    counts, duplicates = run(os.environ["LAB_BUILD"], balancer, KILLS, CLIENTS)
     assert counts["slow"] > CLIENTS and counts["write"] > 0, counts
-    assert not counts["errors"] and not counts["failed"] and not twice, (counts, twice)
+    assert not counts["errors"] and not counts["failed"] and not duplicates, (counts, duplicates)
 
 
 def test_haproxy():
-    """behind HAProxy no client notices that nodes die, and nothing is done twice"""
-    dies_behind("haproxy")
+    """node failures behind HAProxy cause no client errors and no duplicate execution"""
+    check_failover("haproxy")
 
 
 def test_nginx():
-    """behind nginx neither"""
-    dies_behind("nginx")
+    """node failures behind nginx cause no client errors and no duplicate execution"""
+    check_failover("nginx")
 
 
 def call_without_session(url, tool, **arguments):

@@ -35,9 +35,9 @@ class Cluster(Gateway):
     def wait_count(self, event, count):
         wait_until(lambda: self.count(event) == count, 30, f"{count} times {event}")
 
-    def send(self, node, verb, body, headers, path="/mcp"):
+    def send(self, node, method, body, headers, path="/mcp"):
         connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=30)
-        connection.request(verb, path, body, headers)
+        connection.request(method, path, body, headers)
         return connection.getresponse()
 
     def wait_ready(self):
@@ -179,7 +179,7 @@ def test_last_attempt_waits_for_the_user():
     with Cluster().serve("upstream") as lab:
         client = Wanderer(lab)
         waiting, running = Call(lab, client, "ask"), Call(lab, client, "program_block")
-        question = waiting.next_message()
+        elicitation = waiting.next_message()
         for attempt in (1, 2, 3):
             lab.wait_count("block", attempt)
             lab.wait_count("ask", min(attempt, 2))
@@ -187,7 +187,7 @@ def test_last_attempt_waits_for_the_user():
             waiting.resume()
             running.resume()
         assert_error(running.next_message(), -32603, "after 3 attempts")
-        client.send(0, {"id": question["id"], "result": {"action": "accept", "content": {}}}).read()
+        client.send(0, {"id": elicitation["id"], "result": {"action": "accept", "content": {}}}).read()
         assert waiting.next_message()["result"]["content"][0]["text"] == "done"
         assert (lab.count("ask"), lab.count("block")) == (3, 3)
 

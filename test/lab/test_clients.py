@@ -1,8 +1,7 @@
-"""Programs that keep sessions here over the client channel. Vocabulary: lab.py, channel.py.
+"""Session storage over the client channel. See lab.py and channel.py for the harness.
 
-    client ---TCP--- node 1 ---- node 2        On loopback addresses: a channel is between a program
-                         \\      /              and one node; what the cluster does behind it is told
-                          node 3               in test_cluster.py.
+Each client has a TCP connection to one of three nodes on loopback addresses. Network faults
+between the nodes are covered by test_cluster.py.
 """
 
 import os
@@ -23,7 +22,7 @@ RESULT_OK = 0
 
 
 class Clients(Lab):
-    """Three nodes whose client channels are open, the channel of node N on address N."""
+    """Three nodes, each with the client channel enabled on its own address."""
 
     def __init__(self):
         super().__init__(3, mode="loopback", ERLMCP_CLIENT_PORT=str(PORT))
@@ -40,37 +39,37 @@ def session_id():
     return os.urandom(16)
 
 
-def served(answer):
-    """An answer (outcome, bytes): a node may lose its leader for a moment when the machine stalls."""
+def require_available(answer):
+    """Return the (outcome, bytes) response. Transient errors, which a stall can cause, fail the premise."""
     premise(answer[0] not in (channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED, channel.BUSY),
             answer)
     return answer
 
 
 def write(connection, command):
-    """The result of a write that is carried out."""
-    outcome, result = served(connection.write(command))
+    """Perform a write that must succeed, and return its result."""
+    outcome, result = require_available(connection.write(command))
     assert outcome == channel.OK, (outcome, result)
     return result
 
 
-def carried_out(answer):
-    """An answer (tag, outcome, result) to one of several writes."""
-    assert served(answer[1:])[0] == channel.OK, answer
+def assert_write_ok(answer):
+    """Check that the (tag, outcome, result) response to a pipelined write reports success."""
+    assert require_available(answer[1:])[0] == channel.OK, answer
 
 
 def insist(connection, command):
-    """The same, asked again until it is; the command has a request id."""
+    """Retry an idempotent write until it succeeds, and return its result."""
     def done():
         outcome, result = connection.write(command)
         assert outcome in (channel.OK, channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED), outcome
         return outcome == channel.OK and result
-    return wait_until(done, PATIENCE_S, "a write is carried out")
+    return wait_until(done, PATIENCE_S, "the write succeeds")
 
 
 @steady
 def test_write_read():
-    """what one node acknowledged every node reads, and what is not there is not found"""
+    """an acknowledged write is readable at every node, and missing keys return NOT_FOUND"""
     with Clients() as lab:
         session = session_id()
         with lab.open(1) as c:
@@ -79,36 +78,36 @@ def test_write_read():
             assert write(c, put(session, b"key", b"value"))[0] == RESULT_OK
         for node in (1, 2, 3):
             with lab.open(node) as c:
-                assert served(c.read(session, b"key")) == (channel.OK, b"value")
-                assert served(c.read(session, b"other")) == (channel.NOT_FOUND, b"")
-                assert served(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
+                assert require_available(c.read(session, b"key")) == (channel.OK, b"value")
+                assert require_available(c.read(session, b"other")) == (channel.NOT_FOUND, b"")
+                assert require_available(c.read(session_id(), b"key")) == (channel.NOT_FOUND, b"")
 
 
 @steady
 def test_pipelined():
-    """a thousand requests without waiting are all answered once, each under its tag"""
+    """each of 1,000 pipelined requests receives exactly one response with its tag"""
     with Clients() as lab:
         leader = lab.leader()
         for node in (leader, lab.others(leader)[0]):
             session = session_id()
             with lab.open(node) as c:
                 write(c, create(session))
-                asked = {c.ask_write(put(session, b"k%d" % i, b"v%d" % i)): i
+                requests = {c.ask_write(put(session, b"k%d" % i, b"v%d" % i)): i
                          for i in range(1000)}
-                answers = [c.answer() for _ in asked]
-                assert {tag for tag, _, _ in answers} == set(asked)
-                for _, outcome, result in answers:
-                    served((outcome, result))
+                responses = [c.answer() for _ in requests]
+                assert {tag for tag, _, _ in responses} == set(requests)
+                for _, outcome, result in responses:
+                    require_available((outcome, result))
                     assert outcome == channel.OK and result[0] == RESULT_OK, (outcome, result)
                 reads = {c.ask_read(session, b"k%d" % i): i for i in range(1000)}
                 while reads:
                     tag, outcome, value = c.answer()
-                    served((outcome, value))
+                    require_available((outcome, value))
                     assert (outcome, value) == (channel.OK, b"v%d" % reads.pop(tag))
 
 
 def test_request_id():
-    """a command that is sent again under its request id, to another node, happens once"""
+    """a command that is retried at another node with the same request ID is applied once"""
     with Clients() as lab:
         session = session_id()
         again = create(session, request_id=os.urandom(16))
@@ -119,14 +118,14 @@ def test_request_id():
 
 
 @steady
-def test_strangers():
-    """who does not know the cookie, or does not speak the protocol, is told and hung up on"""
+def test_invalid_clients_are_rejected():
+    """a wrong cookie or a protocol violation causes an error and a disconnect"""
     with Clients() as lab:
         try:
             lab.open(1, cookie="another")
-            assert False, "let in with a wrong cookie"
-        except Refused as why:
-            assert "cookie" in str(why)
+            assert False, "a wrong cookie was accepted"
+        except Refused as reason:
+            assert "cookie" in str(reason)
         raw = socket.create_connection((lab.fabric.address(1), PORT),
                                        PATIENCE_S)
         raw.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -135,22 +134,22 @@ def test_strangers():
             data += part
         assert b"cannot be read" in data
         with lab.open(1) as c:
-            outcome, why = served(c.write(b"\x01\x02nonsense"))
-            assert outcome == channel.INVALID and why
-            assert served(c.read(session_id(), b"k" * 1000))[0] == channel.INVALID
+            outcome, reason = require_available(c.write(b"\x01\x02nonsense"))
+            assert outcome == channel.INVALID and reason
+            assert require_available(c.read(session_id(), b"k" * 1000))[0] == channel.INVALID
             c.send(channel.READ, b"short")
             try:
                 c.answer()
-                assert False, "a frame that is cut short was answered"
-            except Refused as why:
-                assert "cannot be read" in str(why)
-        with lab.open(1) as c:  # the node is none the worse for it
+                assert False, "a truncated frame was accepted"
+            except Refused as reason:
+                assert "cannot be read" in str(reason)
+        with lab.open(1) as c:  # the node still serves
             write(c, create(session_id()))
 
 
 @steady
 def test_slow_reader():
-    """a client that does not take its answers is not read from, and gets them all in the end"""
+    """a slow reader is subject to backpressure and eventually receives all responses"""
     with Clients() as lab:
         session = session_id()
         with lab.open(1) as c:
@@ -161,16 +160,16 @@ def test_slow_reader():
             for _ in range(2000):
                 c.ask_read(session, b"big")
             with lab.open(1) as other:
-                assert served(other.read(session, b"big"))[0] == channel.OK
+                assert require_available(other.read(session, b"big"))[0] == channel.OK
             assert lab.nodes[0].rss_kib() - before < 64 * 1024
             for _ in range(2000):
                 _, outcome, value = c.answer()
-                served((outcome, value))
+                require_available((outcome, value))
                 assert outcome == channel.OK and len(value) == 60000
 
 
 def test_leader_lost():
-    """with the leader killed a client of another node goes on, and nothing acknowledged is lost"""
+    """a follower's client continues after the leader is killed, and no acknowledged write is lost"""
     with Clients() as lab:
         session = session_id()
         leader = lab.leader()
@@ -181,45 +180,45 @@ def test_leader_lost():
                     leader.kill9()
                 insist(c, put(session, b"k%d" % i, b"v", sequence=i + 1))
             for i in range(300):
-                answer = wait_until(lambda n=i: shown(c.read(session, b"k%d" % n)), PATIENCE_S,
+                answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), PATIENCE_S,
                                     "a read is answered")
                 assert answer == (channel.OK, b"v"), f"k{i}: {answer}"
 
 
-def shown(answer):
-    """An answer that is no refusal, or None."""
+def definite_response(answer):
+    """Return the response if it is OK or NOT_FOUND, otherwise None."""
     return answer if answer[0] in (channel.OK, channel.NOT_FOUND) else None
 
 
 def create_many(connection, n):
-    """So many sessions, a few hundred under way at any time; their ids as text."""
-    made = [session_id() for _ in range(n)]
-    under_way = 0
-    for session in made:
+    """Create n sessions with up to 200 requests in flight, and return their sorted hex IDs."""
+    created = [session_id() for _ in range(n)]
+    in_flight = 0
+    for session in created:
         connection.ask_write(create(session))
-        under_way += 1
-        while under_way == 200:
-            carried_out(connection.answer())
-            under_way -= 1
-    for _ in range(under_way):
-        carried_out(connection.answer())
-    return sorted(session.hex() for session in made)
+        in_flight += 1
+        while in_flight == 200:
+            assert_write_ok(connection.answer())
+            in_flight -= 1
+    for _ in range(in_flight):
+        assert_write_ok(connection.answer())
+    return sorted(session.hex() for session in created)
 
 
-def listed(node, expression):
-    """A value that is made of a list: no value, when the list is refused for a moment."""
+def eval_list(node, expression):
+    """Evaluate an expression that lists sessions. A transient rejection fails the premise."""
     done = node.run("erlmcp", "eval", expression)
-    said = done.stdout.strip()
-    premise(done.returncode == 0 and said != "error", said + done.stderr)
-    return said
+    output = done.stdout.strip()
+    premise(done.returncode == 0 and output != "error", output + done.stderr)
+    return output
 
 
 def pages_of(node, function, count):
-    """All pages of a list, and how many there were."""
+    """Return the IDs from all pages, and the number of pages."""
     ids, after, pages = [], "first", 0
     while after != "done":
-        said = node.insist(f"{function}({after}, {count}).")
-        page, following = said.rsplit("]", 1)
+        output = node.insist(f"{function}({after}, {count}).")
+        page, following = output.rsplit("]", 1)
         ids += re.findall(r'<<"(\w{32})">>', page)
         after = following.strip(",}. \n")
         pages += 1
@@ -228,29 +227,29 @@ def pages_of(node, function, count):
 
 @steady
 def test_long_lists():
-    """ten thousand sessions are one list; more are an error that names the way, and pages"""
+    """up to 10,000 sessions can be listed at once, and longer lists require pagination"""
     with Clients() as lab:
         with lab.open(lab.leader()) as c:
-            made = create_many(c, 10000)
+            created = create_many(c, 10000)
             node = lab.nodes[1]
-            said = listed(node, "length(erlmcp_session:list()).")
-            assert said.strip() == "10000", said
-            made = sorted(made + create_many(c, 50))
-        said = node.insist("erlmcp_session_manager:list_sessions().")
-        assert said.startswith("{error,{limit,") and "there are 10050" in said, said
-        assert pages_of(node, "erlmcp_session:list", 4000) == (made, 3)
-        assert pages_of(node, "erlmcp_session_manager:list_sessions", 10000) == (made, 2)
-        assert listed(node, "element(1, erlmcp_session:list(first)).") == "ok"
-        assert listed(node, "length(element(2, erlmcp_session:list(first))).") == "1000"
+            output = eval_list(node, "length(erlmcp_session:list()).")
+            assert output.strip() == "10000", output
+            created = sorted(created + create_many(c, 50))
+        output = node.insist("erlmcp_session_manager:list_sessions().")
+        assert output.startswith("{error,{limit,") and "there are 10050" in output, output
+        assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
+        assert pages_of(node, "erlmcp_session_manager:list_sessions", 10000) == (created, 2)
+        assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
+        assert eval_list(node, "length(element(2, erlmcp_session:list(first))).") == "1000"
         for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):
             assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
-        said = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
-        assert "in function  erlmcp_session:put/3\n        *** argument 1: not an id" in said, said
+        output = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
+        assert "in function  erlmcp_session:put/3\n        *** argument 1: not an id" in output, output
 
 
 @steady
 def test_minority():
-    """without a majority requests are refused at once, or end as unknown, never as done"""
+    """without a quorum, requests are rejected or their outcome is unknown"""
     with Clients() as lab:
         session = session_id()
         last = lab.nodes[0]
@@ -266,8 +265,8 @@ def test_minority():
 
 
 @steady
-def test_silent():
-    """who says nothing is hung up on after some seconds, and keeps nobody from being served"""
+def test_idle_connections_time_out():
+    """idle unauthenticated connections time out and do not block other clients"""
     with Clients() as lab:
         address = (lab.fabric.address(1), PORT)
         idle = [socket.create_connection(address, PATIENCE_S) for _ in range(200)]
@@ -283,7 +282,7 @@ def test_silent():
 
 @steady
 def test_large_value():
-    """a value of 16 MiB comes in parts, is read at every node and backed up, while others are served"""
+    """a 16 MiB blob is uploaded without blocking other clients, read at every node and backed up"""
     with Clients() as lab:
         session = session_id()
         value = os.urandom(1 << 20) * 16
@@ -299,18 +298,18 @@ def test_large_value():
                 slowest = max(slowest, time.monotonic() - begun)
                 for _piece in pieces[at:at + 16]:
                     answer = c.answer()
-                    carried_out(answer)
+                    assert_write_ok(answer)
                     assert answer[2][0] == RESULT_OK, answer
-            assert served(c.read(session, b"large"))[0] == channel.NOT_FOUND
+            assert require_available(c.read(session, b"large"))[0] == channel.NOT_FOUND
             assert write(c, put(session, b"large", b"", upload=upload))[0] == RESULT_OK
         for node in (1, 2, 3):
             with lab.open(node) as c:
-                assert served(c.read(session, b"large")) == (channel.OK, value)
+                assert require_available(c.read(session, b"large")) == (channel.OK, value)
         file = os.path.join(lab.directory, "backup")
-        for words in ((file,), ("verify", file)):
-            told = lab.nodes[0].run("erlmcp-admin", "backup", *words)
-            assert told.returncode == 0, told.stderr
-        print(f"# the slowest small write beside it took {slowest * 1000:.0f} ms")
+        for arguments in ((file,), ("verify", file)):
+            result = lab.nodes[0].run("erlmcp-admin", "backup", *arguments)
+            assert result.returncode == 0, result.stderr
+        print(f"# the slowest concurrent small write took {slowest * 1000:.0f} ms")
 
 
 if __name__ == "__main__":

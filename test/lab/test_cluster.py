@@ -1,8 +1,7 @@
-"""Three real nodes on a real network that breaks. Topology: fabric.py, vocabulary: lab.py.
+"""Network faults and crashes in a three-node cluster. See fabric.py and lab.py for the harness.
 
-    node 1 ---- node 2        Each story starts its own cluster and ends with the promise that
-        \\      /              matters: the majority serves, the minority refuses, nothing that
-         node 3               was acknowledged is lost.
+Each test starts its own cluster and checks that the majority serves, the minority rejects
+requests, and no acknowledged write is lost.
 """
 
 import re
@@ -21,7 +20,7 @@ FENCED = "{error,{fenced,"
 
 
 class Sessions:
-    """What a lab does with its session, a register for each key."""
+    """Lab mixin that uses the keys of one session as registers."""
 
     session = ""
     writes = 0
@@ -31,26 +30,27 @@ class Sessions:
             f'erlmcp_session:create(lab, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')).group(0)
 
     def put(self, node, value, key="k"):
-        """One attempt: "ok", or the refusal."""
+        """Attempt one write and return "ok" or the error."""
         return self.node(node).eval(f"erlmcp_session:put({self.session}, {key}, {value}).")
 
     def get(self, node, key="k"):
-        """One attempt: the value that a node shows, or its refusal."""
-        return self.value(self.node(node).eval(self.question()), key)
+        """Attempt one read and return the value or the error."""
+        return self.value(self.node(node).eval(self.get_expression()), key)
 
     def wait_put(self, node, value, key="k"):
-        """The value is acknowledged, in the end: at any time a node may lose its leader for a
-        moment. All attempts are one request, so that it takes effect once."""
+        """Retry a write until it is acknowledged, since a node can briefly lose its leader at any time.
+
+        All attempts share a request ID, so the write is applied once."""
         self.writes += 1
-        said = self.node(node).insist(f"erlmcp_session:put({self.session}, {key}, {value}, "
+        output = self.node(node).insist(f"erlmcp_session:put({self.session}, {key}, {value}, "
                                    f'#{{request_id => <<"lab-{self.writes}">>}}).')
-        assert said == "ok", f"{node}: {said}"
+        assert output == "ok", f"{node}: {output}"
 
     def read(self, node, key="k"):
-        """The first value that a node shows: it may refuse before, but not be wrong."""
-        return self.value(self.node(node).insist(self.question()), key)
+        """Retry a read until it succeeds, and return the value."""
+        return self.value(self.node(node).insist(self.get_expression()), key)
 
-    def question(self):
+    def get_expression(self):
         return f"erlmcp_session:get({self.session})."
 
     @staticmethod
@@ -62,11 +62,11 @@ class Sessions:
         wait_until(lambda: node.state() == "fenced", PATIENCE_S, f"{node} is fenced")
 
     def wait_refused(self, *nodes):
-        """These nodes have no majority: they refuse, in the end saying that they are fenced."""
+        """Wait until these nodes reject reads and writes as fenced. No request may succeed."""
         for node in nodes:
             self.wait_fenced(node)
             for ask in (lambda n=node: self.put(n, 666), lambda n=node: str(self.get(n))):
-                wait_until(lambda a=ask: self.is_fenced(a()), PATIENCE_S, f"{node} refuses")
+                wait_until(lambda a=ask: self.is_fenced(a()), PATIENCE_S, f"{node} rejects requests")
 
     @staticmethod
     def is_fenced(answer):
@@ -75,7 +75,7 @@ class Sessions:
 
 
 class Cluster(Sessions, Lab):
-    """A lab whose nodes serve, and a session to write to."""
+    """A running cluster with one session to write to."""
 
     def __init__(self, n_nodes=3, mode="bridge", **options):
         if mode != "loopback" and fabric.why_no_namespaces():
@@ -94,15 +94,15 @@ class Cluster(Sessions, Lab):
         return self
 
     def all_show(self, value):
-        """Every node serves with all members, and shows this value."""
+        """Wait for full connectivity, then check that every node returns this value."""
         self.wait_all_see_all()
         for node in self.nodes:
-            shown = self.read(node)
-            assert shown == value, f"{node} shows {shown}, not {value}"
+            actual = self.read(node)
+            assert actual == value, f"{node} returned {actual}, expected {value}"
 
 
-def test_founding():
-    """three empty nodes found one cluster; each sees the two others and one leader"""
+def test_bootstrap():
+    """three empty nodes bootstrap one fully connected cluster with one leader"""
     with Cluster() as c:
         for node in c.nodes:
             wait_until(lambda n=node: n.eval("length(nodes()).") == "2", PATIENCE_S,
@@ -113,44 +113,44 @@ def test_founding():
         c.all_show(1)
 
 
-def part_and_heal(c, victim):
-    """Cut a node off and bring it back; both sides behave."""
+def partition_and_heal(c, victim):
+    """Isolate a node, check both sides of the partition, and heal it."""
     rest = c.others(victim)
     c.wait_put(victim, 1)
     c.isolate(victim)
     c.wait_refused(victim)
-    wait_until(lambda: victim.eval("nodes().") == "[]", PATIENCE_S, f"{victim} sees nobody")
+    wait_until(lambda: victim.eval("nodes().") == "[]", PATIENCE_S, f"{victim} has no peers")
     c.wait_put(rest[0], 2)
     assert c.read(rest[1]) == 2
-    for words in ("⚠️  MINORITY PARTITION DETECTED$",
+    for pattern in ("⚠️  MINORITY PARTITION DETECTED$",
                   r"Reachable nodes: 1 \(need 2 for majority\)$"):
-        wait_until(lambda w=words: victim.log.grep(w), PATIENCE_S, f"{victim} says {words}")
+        wait_until(lambda w=pattern: victim.log.grep(w), PATIENCE_S, f"{victim} logs {pattern}")
     for node in rest:
-        for words in ("✅ MAJORITY PARTITION: Continue operations$",
+        for pattern in ("✅ MAJORITY PARTITION: Continue operations$",
                       r"This node is part of the majority partition \(2 >= 2\)$"):
-            wait_until(lambda n=node, w=words: n.log.grep(w), PATIENCE_S, f"{node} says {words}")
+            wait_until(lambda n=node, w=pattern: n.log.grep(w), PATIENCE_S, f"{node} logs {pattern}")
         assert not node.log.grep("Node.*disconnected")
     mark = victim.log.mark()
     c.heal()
     c.all_show(2)
     wait_until(lambda: victim.log.grep("Node '.*' connected", since=mark), PATIENCE_S,
-               f"{victim} tells who is back")
+               f"{victim} logs the reconnection")
 
 
 def test_isolated_leader():
-    """an isolated leader is fenced, the majority goes on, and the heal reconciles"""
+    """an isolated leader is fenced while the majority serves, and catches up after the partition heals"""
     with Cluster() as c:
-        part_and_heal(c, c.leader())
+        partition_and_heal(c, c.leader())
 
 
 def test_isolated_follower():
-    """an isolated follower is fenced, the majority does not notice much"""
+    """an isolated follower is fenced while the majority serves"""
     with Cluster() as c:
-        part_and_heal(c, c.follower())
+        partition_and_heal(c, c.follower())
 
 
-def test_all_apart():
-    """with everybody alone nobody serves; the heal brings all back"""
+def test_all_nodes_isolated():
+    """no node serves while all are isolated, and all recover when the partition heals"""
     with Cluster() as c:
         c.wait_put(1, 1)
         c.isolate(1)
@@ -160,19 +160,19 @@ def test_all_apart():
         c.all_show(1)
 
 
-def test_one_way_cuts():
-    """a leader that is not heard, or does not hear, loses the lead; the majority serves"""
-    for deaf in (False, True):
+def test_one_way_partitions():
+    """a leader that cannot send or cannot receive is replaced, and the majority serves"""
+    for drop_inbound in (False, True):
         with Cluster() as c:
             leader = c.leader()
             rest = c.others(leader)
             c.wait_put(leader, 1)
             for node in rest:
-                c.cut_oneway(*((node, leader) if deaf else (leader, node)))
+                c.cut_oneway(*((node, leader) if drop_inbound else (leader, node)))
             c.wait_put(rest[0], 2)
             assert c.read(rest[1]) == 2
-            shown = c.get(leader)
-            assert shown == 2 or str(shown).startswith("{error,"), f"stale: {shown}"
+            actual = c.get(leader)
+            assert actual == 2 or str(actual).startswith("{error,"), f"stale: {actual}"
             c.heal()
             c.all_show(2)
 
@@ -187,21 +187,21 @@ def test_bridge_node():
         third = c.others(a, b)[0]
         c.wait_put(third, 1)
         assert c.read(third) == 1
-        # Who reaches a majority but not its leader is told so, or is led by the one between.
+        # A node that reaches a quorum but not the leader is fenced, unless the middle node becomes leader.
         wait_until(lambda: c.put(a, 1).startswith(("ok", FENCED)), PATIENCE_S,
                    f"{a} serves or refuses")
         since = time.monotonic()
-        shown = c.get(a)
+        actual = c.get(a)
         took = time.monotonic() - since
-        assert shown == 1 or str(shown).startswith("{error,"), f"stale: {shown}"
-        premise(shown == 1 or shown.startswith(FENCED), shown)
-        premise(took < 4, f"{took:.1f} s: the time of a request that nobody answers")
+        assert actual == 1 or str(actual).startswith("{error,"), f"stale: {actual}"
+        premise(actual == 1 or actual.startswith(FENCED), actual)
+        premise(took < 4, f"the read took {took:.1f} s, which suggests a timeout")
         c.heal()
         c.all_show(1)
 
 
 def test_flapping():
-    """a node that flaps does not shake what is acknowledged"""
+    """a flapping node causes no loss of acknowledged writes"""
     with Cluster() as c:
         victim = c.leader()
         rest = c.others(victim)
@@ -211,13 +211,13 @@ def test_flapping():
         c.all_show(3)
 
 
-def taken_for_dead(nodes, since):
-    """When one of them first noted that the process of its leader is dead, or None."""
+def declared_dead_at(nodes, since):
+    """Return when any of the nodes first declared its leader dead, or None."""
     return earliest(Flight(node.data).first(since, "leader_dead") for node in nodes)
 
 
 def test_kill_leader():
-    """a leader that is killed loses nothing that was acknowledged, and nobody waits for a timeout"""
+    """a killed leader is detected without a timeout, and no acknowledged write is lost"""
     with Cluster() as c:
         leader = c.leader()
         c.wait_put(leader, 7)
@@ -226,13 +226,13 @@ def test_kill_leader():
         rest = c.others(leader)
         assert c.read(rest[0]) == 7
         c.wait_put(rest[1], 8)
-        wait_until(lambda: taken_for_dead(rest, killed), PATIENCE_S, "its death is noted")
+        wait_until(lambda: declared_dead_at(rest, killed), PATIENCE_S, "the leader is declared dead")
         leader.start()
         c.all_show(8)
 
 
 def test_kill_all():
-    """all killed at once and started again: nothing that was acknowledged is lost"""
+    """acknowledged writes survive a simultaneous crash of all nodes"""
     with Cluster() as c:
         c.wait_put(1, 7)
         for node in c.nodes:
@@ -242,7 +242,7 @@ def test_kill_all():
 
 
 def test_wiped():
-    """a node that lost its disk comes back as a new member and learns everything"""
+    """a node that lost its disk rejoins as a new incarnation and catches up"""
     with Cluster() as c:
         victim = c.follower()
         c.wait_put(victim, 7)
@@ -253,7 +253,7 @@ def test_wiped():
 
 
 def test_paused_leader():
-    """a leader that was stopped for long does not answer from the past when it goes on"""
+    """a leader that resumes after a long pause serves no stale reads"""
     with Cluster() as c:
         leader = c.leader()
         rest = c.others(leader)
@@ -265,21 +265,21 @@ def test_paused_leader():
         def ask():
             try:
                 answers.append(c.get(leader))
-            except NoAnswer as why:  # it was stopped for longer than the program waits
-                answers.append(str(why))
+            except NoAnswer as error:  # the pause exceeded the command's timeout
+                answers.append(str(error))
         asking = threading.Thread(target=ask)
         asking.start()
         c.wait_put(rest[0], 2)
         leader.cont()
         asking.join(PATIENCE_S)
-        assert answers and answers[0] != 1, f"the old leader said {answers}"
-        assert not taken_for_dead(rest, paused), "a stopped process is not dead"
+        assert answers and answers[0] != 1, f"the old leader returned {answers}"
+        assert not declared_dead_at(rest, paused), "a stopped process is not dead"
         c.all_show(2)
 
 
 def test_force_shutdown():
     """with FORCE_SHUTDOWN=true a minority node stops with its own exit code"""
-    # The delay is longer than an election takes: the others are a minority each, meanwhile.
+    # The delay must outlast an election, during which the other nodes are fenced too.
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="5") as c:
         victim = c.leader()
         c.isolate(victim)
@@ -304,8 +304,8 @@ def test_countdown_aborted():
         assert victim.running()
 
 
-def test_early_riser():
-    """the first node up after a total outage does not shut itself down for being early"""
+def test_first_node_waits_after_outage():
+    """the first node to start after a total outage waits for its peers instead of shutting down"""
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="3") as c:
         c.wait_put(1, 5)
         for node in c.nodes:
@@ -323,7 +323,7 @@ def test_early_riser():
 
 
 def test_interface_returns():
-    """a node whose interface vanishes and returns comes back by itself"""
+    """a node rejoins automatically after its interface goes down and up"""
     with Cluster() as c:
         victim = c.leader()
         c.fabric.interface(victim.host, up=False)
@@ -333,8 +333,8 @@ def test_interface_returns():
         c.all_show(3)
 
 
-def test_noisy_cut():
-    """a noisy cut (resets) is as harmless as a silent one"""
+def test_partition_with_resets():
+    """a partition that resets connections is handled like one that drops packets"""
     with Cluster() as c:
         victim = c.leader()
         cut = boottime()
@@ -342,32 +342,32 @@ def test_noisy_cut():
             c.refuse(victim, other)
         c.wait_fenced(victim)
         c.wait_put(c.others(victim)[0], 4)
-        assert not taken_for_dead(c.nodes, cut), "a reset proves nothing"
+        assert not declared_dead_at(c.nodes, cut), "a TCP reset was treated as proof of a crash"
         c.accept()
         c.all_show(4)
 
 
 def test_wrong_cookie():
-    """a node with another cookie is refused, and the others do not mind"""
+    """a node with the wrong cookie is rejected, and the others keep serving"""
     with Cluster() as c:
-        stranger = c.follower()
-        assert stranger.stop() == 0
-        stranger.settings["ERLANG_COOKIE"] = "wrong"
-        stranger.start()
-        rest = c.others(stranger)
+        misconfigured = c.follower()
+        assert misconfigured.stop() == 0
+        misconfigured.settings["ERLANG_COOKIE"] = "wrong"
+        misconfigured.start()
+        rest = c.others(misconfigured)
         wait_until(lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
                    PATIENCE_S, "the refusal is logged")
-        assert not stranger.serving()
+        assert not misconfigured.serving()
         c.wait_put(rest[0], 5)
-        stranger.stop()
-        del stranger.settings["ERLANG_COOKIE"]
-        stranger.start()
+        misconfigured.stop()
+        del misconfigured.settings["ERLANG_COOKIE"]
+        misconfigured.start()
         c.all_show(5)
 
 
 @steady
 def test_bad_network():
-    """5 % loss, 20 ms jitter, duplicates: nobody is fenced for nothing"""
+    """5% packet loss, 20 ms jitter and duplicates cause no spurious fencing"""
     with Cluster(mode="wire", seed=3) as c:
         marks = {node: node.log.mark() for node in c.nodes}
         c.shape(loss=0.05, delay_ms=5, jitter_ms=20, duplicate=0.01)
@@ -380,7 +380,7 @@ def test_bad_network():
 
 
 def test_one_host():
-    """three nodes on loopback addresses of one host are a cluster; two that stop are missed"""
+    """three nodes form a cluster on loopback addresses, and pausing two fences the third"""
     with Cluster(mode="loopback") as c:
         leader = c.leader()
         rest = c.others(leader)
@@ -395,7 +395,7 @@ def test_one_host():
 
 @steady
 def test_runbook_commands():
-    """the runbooks' checks answer on a serving node"""
+    """the runbooks' checks succeed on a serving node"""
     with Cluster() as c:
         node = c.nodes[0]
         wait_until(lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
@@ -414,17 +414,17 @@ def test_runbook_commands():
         premise(len(re.findall(r":(?:4369|910\d)\b.*ESTABLISHED", netstat)) >= 2, netstat)
 
 
-def test_memory_comes_back():
-    """what big evaluations needed is given back"""
+def test_memory_is_released():
+    """memory used by large evaluations is released"""
     with Cluster() as c:
         node = c.nodes[0]
         before = node.rss_kib()
         for _ in range(8):
             assert node.eval("length(lists:duplicate(1000000, 1)).") == "1000000"
             assert len(node.eval("lists:duplicate(200000, abcdefgh).")) > 200000
-        # The programs of a sanitizer build keep freed memory for their reports.
+        # Sanitizer builds keep freed memory in quarantine.
         if before < 20480:
-            wait_until(lambda: node.rss_kib() < before + 10240, PATIENCE_S, "the memory is back")
+            wait_until(lambda: node.rss_kib() < before + 10240, PATIENCE_S, "the memory is released")
 
 
 if __name__ == "__main__":

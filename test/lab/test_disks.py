@@ -1,8 +1,7 @@
-"""Disks that lost a part of what belongs together. Vocabulary: lab.py.
+"""Incomplete data directories, and slow or stalled disks. See lab.py for the harness.
 
-    node 1 ---- node 2        A data directory holds an identity and a log. One without the other
-        \\      /              would vote or answer for what it has forgotten: such a node says so
-         node 3               and does not start, whoever else is up.
+A data directory holds an identity and a log. A node that has only one of them could violate its
+earlier votes and acknowledgments, so it must exit with an error at startup.
 """
 
 import os
@@ -24,29 +23,29 @@ def log_of(node):
 
 
 def test_log_lost():
-    """a member whose log is gone does not vote away what it has acknowledged"""
+    """a member that lost its log does not start, so its vote cannot discard acknowledged writes"""
     with Cluster() as c:
         leader = c.leader()
-        forgetful, behind = c.others(leader)
+        without_log, behind = c.others(leader)
         behind.kill9()
         c.wait_put(leader, 7)
-        forgetful.kill9()
+        without_log.kill9()
         leader.kill9()
-        shutil.rmtree(log_of(forgetful))
+        shutil.rmtree(log_of(without_log))
         behind.start()
-        forgetful.start()
-        assert forgetful.wait_exit(60) == 74
-        assert forgetful.log.grep("the log is empty, but this node has stored entries")
+        without_log.start()
+        assert without_log.wait_exit(60) == 74
+        assert without_log.log.grep("the log is empty, but this node has stored entries")
         leader.start()
         c.wait_serving(leader, behind)
         assert c.read(behind) == 7
-        forgetful.wipe()
-        forgetful.start()
+        without_log.wipe()
+        without_log.start()
         c.all_show(7)
 
 
 def test_identity_lost():
-    """a log without its identity takes part in nothing, least of all in a new founding"""
+    """a node with a log but no identity does not start or join a new bootstrap"""
     with Cluster() as c:
         c.wait_put(1, 7)
         for node in c.nodes:
@@ -68,7 +67,7 @@ TRIES_MAX = 6
 
 
 class SlowDisk:
-    """While it lasts, a node's disk takes so many writes a second."""
+    """Limits a node's disk to the given number of writes per second until end() is called."""
 
     def __init__(self, node, writes):
         limit = "blkio.throttle.write_iops_device"
@@ -78,18 +77,18 @@ class SlowDisk:
         device = os.stat(node.data).st_dev
         os.makedirs(self.group, exist_ok=True)
         try:
-            self.say(limit, f"{os.major(device)}:{os.minor(device)} {writes}")
+            self.write_control(limit, f"{os.major(device)}:{os.minor(device)} {writes}")
         except OSError:
             os.rmdir(self.group)
             raise tap.Skip("this machine cannot slow this disk down") from None
-        self.say("cgroup.procs", str(node.pid()))
+        self.write_control("cgroup.procs", str(node.pid()))
 
-    def say(self, file, text):
+    def write_control(self, file, text):
         with open(os.path.join(self.group, file), "w", encoding="ascii") as to:
             to.write(text)
 
     def end(self):
-        """At once, and harmless when it is over."""
+        """Remove the limit. Idempotent."""
         if not os.path.exists(self.group):
             return
         with open(os.path.join(self.group, "cgroup.procs"), encoding="ascii") as file:
@@ -97,9 +96,9 @@ class SlowDisk:
         for pid in pids:
             with open(os.path.join(THROTTLES, "cgroup.procs"), "w", encoding="ascii") as to:
                 to.write(pid)
-        wait_until(self.gone, 60, "the group is empty")
+        wait_until(self.try_remove, 60, "the group is empty")
 
-    def gone(self):
+    def try_remove(self):
         try:
             os.rmdir(self.group)
         except OSError:
@@ -107,37 +106,37 @@ class SlowDisk:
         return True
 
 
-def middle(question, times):
-    """How long an answer takes, half of so many times."""
+def median_duration(operation, times):
+    """Run the operation repeatedly and return its median duration in seconds."""
     spent = []
     for _ in range(times):
         start = time.monotonic()
-        question()
+        operation()
         spent.append(time.monotonic() - start)
     return sorted(spent)[times // 2]
 
 
-def hands_over(c, leader):
-    """Write until somebody else leads; did the leader go because its disk is slow?"""
+def transfers_leadership(c, leader):
+    """Write until the leader changes, and return whether its slow disk was the cause."""
     rest = c.others(leader)
 
     def moved():
         c.put(rest[0], 1)
         return rest[0].status().get("leader") not in (None, leader.name)
-    wait_until(moved, 60, f"somebody else than {leader} leads")
+    wait_until(moved, 60, f"a node other than {leader} is leader")
     return bool(leader.log.grep("slow disk: a majority had entries on disk"))
 
 
 def test_slow_leader():
-    """a leader whose disk takes a third of a second for each write hands leadership over"""
+    """a leader whose disk is limited to three writes per second transfers leadership"""
     with SmallDisks() as c:
         leader = c.leader(timeout=60)
         slow = SlowDisk(leader, 3)
         try:
             for _ in range(TRIES_MAX):
-                if hands_over(c, leader):
+                if transfers_leadership(c, leader):
                     break
-                slow.end()  # it lost the lead to a pause of this machine
+                slow.end()  # a machine stall caused this leader change
                 leader = c.leader(timeout=60)
                 slow = SlowDisk(leader, 3)
             rest = c.others(leader)
@@ -145,12 +144,12 @@ def test_slow_leader():
             wait_until(lambda: any("slow disk" in alarm["text"]
                                    for alarm in leader.status().get("alarms", [])), 60, "the alarm")
             now = c.leader(among=rest, timeout=60)
-            write = middle(lambda: c.wait_put(now, 1), 21)
-            ask = middle(lambda: now.eval("node()."), 21)
-            print(f"# beside a slow follower a write takes {1000 * write:.0f} ms, "
-                  f"{1000 * ask:.0f} ms of which for the program")
-            assert c.leader(among=rest, timeout=60) != leader, "leadership does not come back to it"
-            assert write - ask < 0.25, "a slow follower holds up nobody"
+            write = median_duration(lambda: c.wait_put(now, 1), 21)
+            ask = median_duration(lambda: now.eval("node()."), 21)
+            print(f"# with a slow follower a write takes {1000 * write:.0f} ms, "
+                  f"including {1000 * ask:.0f} ms of CLI overhead")
+            assert c.leader(among=rest, timeout=60) != leader, "the slow node became leader again"
+            assert write - ask < 0.25, "the slow follower delayed writes"
         finally:
             slow.end()
         c.wait_put(now, 9)
@@ -161,9 +160,9 @@ STUCK_MAX_S = 90
 
 
 class FrozenDisks(SmallDisks):
-    """Whoever writes to a frozen file system waits in that very call. The nodes' logs are there, too."""
+    """A cluster whose file systems can be frozen, which blocks all writes, including those to node.log."""
 
-    FROZEN = ""  # behind the name of a data directory: what is frozen
+    FROZEN = ""  # appended to the data directory to get the mount point to freeze
     rescue = threading.Timer(0, print)
 
     def mount(self, node):
@@ -175,7 +174,7 @@ class FrozenDisks(SmallDisks):
         return kind
 
     def stick(self, node, stuck=True):
-        if stuck:  # who waits for it cannot be killed: a test that fails has to end all the same
+        if stuck:  # blocked processes cannot be killed, so thaw eventually even if the test fails
             self.rescue = threading.Timer(STUCK_MAX_S, self.stick, (node, False))
             self.rescue.start()
         else:
@@ -187,14 +186,14 @@ class FrozenDisks(SmallDisks):
         for node in self.nodes:
             self.stick(node, False)
             node.kill9()
-            for where in (node.data, node.data + self.FROZEN):  # a device is given up a moment after its file system
+            for where in (node.data, node.data + self.FROZEN):  # a device is released shortly after its file system
                 subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
         super().close()
 
 
 class StuckDevices(FrozenDisks):
-    """Each disk is a file on a second file system; when that one is frozen, the device goes on taking
-    what it is sent, and answers nothing: as one that is broken, or whose server is gone."""
+    """Backs each disk with a file on a second file system. Freezing that one simulates a failed
+    device, which accepts requests but never completes them."""
 
     FROZEN = ".host"
 
@@ -213,15 +212,15 @@ class StuckDevices(FrozenDisks):
 
 
 def alarms_of(asked, node):
-    """The alarms of a member as another one knows them."""
+    """Return the alarms of `node` as reported by the node `asked`."""
     for one in asked.status().get("members", []):
         if one["name"] == node.name and one["said"]:
             return {alarm["word"]: alarm["text"] for alarm in one["said"]["alarms"]}
     return {}
 
 
-def hangs(c, victim):
-    """Its disk hangs: everybody is told, nobody waits for it, and it comes back."""
+def check_disk_stall(c, victim):
+    """Stall the victim's disk and check the alarms, continued service and recovery."""
     rest = c.others(victim)
     c.wait_put(rest[0], 1)
     c.stick(victim)
@@ -230,76 +229,76 @@ def hangs(c, victim):
         wait_until(lambda asked=node: "disk_hangs" in alarms_of(asked, victim), 60,
                    f"{node} knows that the disk of {victim} hangs")
         assert victim.data in alarms_of(node, victim)["disk_hangs"]
-    assert c.leader(among=rest) != victim, "somebody else leads"
+    assert c.leader(among=rest) != victim, "the stalled node is still leader"
     c.wait_put(rest[1], 3)
     ready = victim.shell("curl", "-s", f"http://{c.fabric.address(victim.host)}:8080/readyz").stdout
     assert ready.startswith("not ready: disk_hangs"), ready
     refused = victim.run("erlmcp-admin", "doctor", timeout=20)
     assert refused.returncode == 2 and "does not answer" in " ".join(refused.stdout.split()), refused.stdout
-    # An election that it would have to write down.
+    # Force an election, which requires the victim to persist a new term.
     now = c.leader(among=rest)
     now.restart()
     c.wait_serving(*rest)
     c.wait_put(rest[0], 4)
-    assert "disk_hangs" in alarms_of(victim, victim), "it still tells"
+    assert "disk_hangs" in alarms_of(victim, victim), "the alarm is no longer reported"
     wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
                "explain names the disk")
     wait_until(lambda: "disks answer" in rest[0].run("erlmcp-admin", "whatif", f"{rest[1].name}|*").stdout, 60,
-               "whatif knows that nobody would serve beside it")
-    told = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
-    assert "disk hangs" in told, told
+               "whatif accounts for the stalled disk")
+    timeline = " ".join(victim.run("erlmcp-admin", "timeline", "--all").stdout.split())
+    assert "disk hangs" in timeline, timeline
     c.stick(victim, False)
     c.all_show(4)
-    wait_until(lambda: "disk_hangs" not in alarms_of(rest[0], victim), 60, "the alarm ends")
-    wait_until(lambda: victim.log.grep("ALARM: disk hangs"), 60, "its log has what it could not write")
-    assert not victim.log.grep("This node was paused for [0-9]{4,} ms"), "its loop never waited for the disk"
+    wait_until(lambda: "disk_hangs" not in alarms_of(rest[0], victim), 60, "the alarm is cleared")
+    wait_until(lambda: victim.log.grep("ALARM: disk hangs"), 60, "the buffered log lines are written")
+    assert not victim.log.grep("This node was paused for [0-9]{4,} ms"), "the event loop blocked on the disk"
 
 
 def test_leader_with_a_stuck_device():
-    """a leader whose disk never answers is known to all, refuses, and another one leads"""
+    """a leader with a stalled device raises a cluster-wide alarm, rejects requests and is replaced"""
     with StuckDevices() as c:
-        hangs(c, c.leader())
+        check_disk_stall(c, c.leader())
 
 
 def test_follower_with_a_stuck_device():
-    """the same of a follower; the others serve on, elections included"""
+    """a follower with a stalled device blocks neither writes nor elections"""
     with StuckDevices() as c:
-        hangs(c, c.follower())
+        check_disk_stall(c, c.follower())
 
 
 def test_frozen_file_system():
-    """the same when the leader's file system is frozen, with its log on it"""
+    """a leader is replaced when the file system with its data and log file is frozen"""
     with FrozenDisks() as c:
-        hangs(c, c.leader())
+        check_disk_stall(c, c.leader())
 
 
 def test_alone_with_a_frozen_member():
-    """who is left with a member that cannot vote names that one's disk, and promises no election"""
+    """`explain` blames the disk when the only remaining peer cannot persist a vote"""
     with FrozenDisks() as c:
         frozen = c.leader()
-        left, away = c.others(frozen)
+        survivor, killed = c.others(frozen)
         c.stick(frozen)
-        c.wait_put(left, 1)
-        wait_until(lambda: "disk_hangs" in alarms_of(left, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
-        away.kill9()
-        wait_until(lambda: "too few disks" in " ".join(left.run("erlmcp-admin", "explain").stdout.split()), 60,
+        c.wait_put(survivor, 1)
+        wait_until(lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
+        killed.kill9()
+        wait_until(lambda: "too few disks" in " ".join(survivor.run("erlmcp-admin", "explain").stdout.split()), 60,
                    "explain names the disks")
 
 
-def test_return_beside_a_frozen_leader():
-    """that a member came back is written down, and no heartbeat waits for that"""
+def test_rejoin_with_a_frozen_leader():
+    """recording a member's return on a frozen disk does not block heartbeats"""
     with FrozenDisks() as c:
         leader = c.leader()
-        away = c.others(leader)[0]
-        away.kill9()
+        killed = c.others(leader)[0]
+        killed.kill9()
         c.stick(leader)
-        away.start()
-        wait_until(lambda: "disk_hangs" in alarms_of(away, leader), 60, f"{away} hears {leader}")
+        killed.start()
+        wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
 
 
 @steady
 def test_frozen_with_nothing_to_store():
-    """a frozen member that lacks no entry is no reserve: no other one may stop or leave, and a write does not end its alarm"""
+    """a frozen but up-to-date member adds no failure tolerance, and a write does not clear its alarm"""
     with FrozenDisks() as c:
         leader = c.leader()
         frozen, other = c.others(leader)
@@ -307,7 +306,7 @@ def test_frozen_with_nothing_to_store():
         wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
         asked = leader.run("erlmcp-admin", "may-stop")
         assert asked.returncode == 1, asked
-        wait_until(lambda: "stores nothing" in leader.status().get("why", ""), 60, "it does not count")
+        wait_until(lambda: "stores nothing" in leader.status().get("why", ""), 60, "the status reports the frozen member")
         asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
         assert asked.returncode == 1, asked
         premise(f"{frozen} stores nothing" in " ".join((asked.stdout + asked.stderr).split()), asked)

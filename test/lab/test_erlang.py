@@ -1,6 +1,6 @@
-"""Functions on a real Erlang node as tools, and what becomes of them when nodes end.
+"""Erlang functions as tools, including node failures.
 
-    official clients --- node 1, node 2, node 3 --- a link each --- an Erlang node
+Official clients connect to three erlmcp nodes, each of which has a link to one Erlang node.
 """
 
 import json
@@ -21,14 +21,14 @@ NAMES = {"echo", "steps", "crash", "deep", "wait", "waits"}
 
 
 class Beam:
-    """An Erlang node that has called MODULE:FUNCTION(ErlmcpNode), module being that of the file."""
+    """An Erlang node that loads the module in `file` and calls MODULE:FUNCTION(ErlmcpNode)."""
 
     def __init__(self, lab, file, function):
         if shutil.which("erl") is None or shutil.which("erlc") is None:
-            raise tap.Skip("Erlang is not here")
+            raise tap.Skip("Erlang is not installed")
         module = os.path.basename(file).removesuffix(".erl")
         subprocess.run(["erlc", "-o", lab.directory, os.path.join(HERE, file)], check=True)
-        # Its host is that of node 1, to which it tells what it has.
+        # Run on the host of node 1 and register the tools there.
         node = lab.nodes[0]
         name = node.name.replace("erlmcp", f"{module}-{function}-")
         # pylint: disable-next=consider-using-with
@@ -37,10 +37,10 @@ class Beam:
              "-eval", f"io:put_chars([atom_to_list({module}:{function}('{node.name}')), 10])"],
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
             env={**os.environ, "ERL_CRASH_DUMP": "/dev/null"})
-        said = self.process.stdout.readline()
-        if said != "ok\n":
+        output = self.process.stdout.readline()
+        if output != "ok\n":
             self.kill()
-            raise AssertionError(said + self.process.stdout.read())
+            raise AssertionError(output + self.process.stdout.read())
 
     def kill(self):
         self.process.kill()
@@ -54,15 +54,15 @@ class Beam:
 
 
 class Session:
-    """A client of one node, by hand: what lists say, and what is told of them."""
+    """A minimal MCP client of one node that lists tools and records notifications."""
 
     def __init__(self, lab, node):
         self.url = f"http://{lab.fabric.address(node.host)}:{PORT}/mcp"
         self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
-        self.told = []
-        self.last = 0  # id of a request
-        with self.post("initialize", protocolVersion="2025-11-25", capabilities={}) as answer:
-            self.headers["Mcp-Session-Id"] = answer.headers["Mcp-Session-Id"]
+        self.notifications = []
+        self.last = 0  # ID of the last request
+        with self.post("initialize", protocolVersion="2025-11-25", capabilities={}) as response:
+            self.headers["Mcp-Session-Id"] = response.headers["Mcp-Session-Id"]
 
     def post(self, method, **params):
         message = {"jsonrpc": "2.0", "method": method, "params": params}
@@ -73,34 +73,34 @@ class Session:
         return urllib.request.urlopen(request, timeout=30)
 
     def names(self):
-        """Tools of Erlang nodes."""
-        with self.post("tools/list") as answer:
-            return {tool["name"] for tool in json.load(answer)["result"]["tools"]} & NAMES
+        """Return the listed tools that the Erlang node provides."""
+        with self.post("tools/list") as response:
+            return {tool["name"] for tool in json.load(response)["result"]["tools"]} & NAMES
 
     def listen(self):
-        """Notifications, from now on."""
+        """Start recording notifications in the background."""
         stream = urllib.request.urlopen(urllib.request.Request(self.url, headers=self.headers), timeout=60)
 
         def read():
             with stream:
                 for line in stream:
                     if line.startswith(b"data: {"):
-                        self.told.append(json.loads(line[6:])["method"])
+                        self.notifications.append(json.loads(line[6:])["method"])
         threading.Thread(target=read, daemon=True).start()
 
 
-def offered(sessions, wanted):
+def lists_tools(sessions, wanted):
     return lambda: all(session.names() == wanted for session in sessions)
 
 
-def test_tools_of_an_erlang_node_live_as_long_as_it():
-    """an Erlang node tells node 1 of its tools: they are called at all nodes, outlive node 1, and end with their own"""
+def test_tools_follow_erlang_node_lifetime():
+    """tools registered at one node are available at all, survive its failure, and are removed when the Erlang node exits"""
     with Tools() as lab:
         sessions = [Session(lab, node) for node in lab.nodes]
         sessions[2].listen()
         with Beam(lab, "beam.erl", "start") as beam:
-            wait_until(offered(sessions, NAMES), 5, "all nodes have the tools")
-            wait_until(lambda: "notifications/tools/list_changed" in sessions[2].told, 5, "a client hears of them")
+            wait_until(lists_tools(sessions, NAMES), 5, "all nodes have the tools")
+            wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 5, "the client is notified of the new tools")
             Beam(lab, "beam.erl", "stay").kill()
             client = Client("v1", sessions[1].url)
             assert client.text(client.call("echo", steps=3)) == '#{<<"steps">> => 3}'
@@ -111,42 +111,42 @@ def test_tools_of_an_erlang_node_live_as_long_as_it():
             lab.nodes[0].kill9()
             assert client.text(call) == "done"
             assert client.text(client.call("steps", steps=1)) == "done"
-            assert offered(sessions[1:], NAMES)()
+            assert lists_tools(sessions[1:], NAMES)()
             deep = client.end(client.call("deep"))["result"]
             assert deep["isError"] and deep["content"][0]["text"].endswith("exit: system_limit"), deep
             call = client.call("steps", steps=100)
             client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
-            del sessions[2].told[:]
+            del sessions[2].notifications[:]
             beam.kill()
             assert client.end(call)["result"]["isError"]
-            wait_until(offered(sessions[1:], set()), 10, "no node has them any more")
-            wait_until(lambda: "notifications/tools/list_changed" in sessions[2].told, 5, "a client hears of that")
+            wait_until(lists_tools(sessions[1:], set()), 10, "the tools are removed from all nodes")
+            wait_until(lambda: "notifications/tools/list_changed" in sessions[2].notifications, 5, "the client is notified of the removal")
             client.close()
 
 
-def test_a_call_that_nobody_wants_is_killed():
-    """a cancelled call ends its process on the Erlang node"""
+def test_cancellation_kills_erlang_process():
+    """canceling a call kills its process on the Erlang node"""
     with Tools() as lab:
         session = Session(lab, lab.nodes[2])
         with Beam(lab, "beam.erl", "start"):
-            wait_until(offered([session], NAMES), 5, "the node has the tools")
+            wait_until(lists_tools([session], NAMES), 5, "the node has the tools")
 
             def waits():
-                with session.post("tools/call", name="waits", arguments={}) as answer:
-                    return json.load(answer)["result"]["content"][0]["text"] == "true"
+                with session.post("tools/call", name="waits", arguments={}) as response:
+                    return json.load(response)["result"]["content"][0]["text"] == "true"
             with session.post("tools/call", name="wait", arguments={}):
                 call = session.last
-                wait_until(waits, 10, "the call is under way")
+                wait_until(waits, 10, "the call is running")
                 session.post("notifications/cancelled", requestId=call).close()
-            wait_until(lambda: not waits(), 10, "it is not any more")
+            wait_until(lambda: not waits(), 10, "the call has stopped")
 
 
 def test_the_example_works():
-    """examples/calculator.erl adds what its first lines say"""
+    """examples/calculator.erl provides the tools that it documents"""
     with Tools() as lab:
         with Beam(lab, EXAMPLE, "start"):
             client = Client("v1", lab.url)
-            wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is told")
+            wait_until(lambda: client.text(client.call("sum", a=1, b=2.5)) == "3.5", 5, "the sum is returned")
             assert client.text(client.call("primes", to=7)) == "[2,3,5,7]"
             client.close()
 

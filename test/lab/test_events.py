@@ -1,8 +1,7 @@
-"""Event streams over HTTP that any node goes on with, and a node whose loop hangs.
+"""Resumable HTTP event streams, and health probes during an event loop stall.
 
-    reader ==GET==> node 1      node 2 <==POST== writer      erlmcp-events is the node with one path
-                        \\      /                             more: events.c. On loopback addresses.
-                         node 3
+Three nodes on loopback addresses run erlmcp-events, which adds the /events endpoint (events.c).
+Writers append with POST and readers subscribe with GET.
 """
 
 import http.client
@@ -22,7 +21,7 @@ import tap
 PORT = 8080
 EVENTS = 400
 CLIENTS = 5000
-LARGE = 25  # of them send a body of 1 MiB
+LARGE = 25  # number of clients that send a 1 MiB body
 
 
 class Events(Lab):
@@ -39,8 +38,8 @@ class Events(Lab):
     def get(self, node, path):
         c = http.client.HTTPConnection(self.address(node), PORT, timeout=20)
         c.request("GET", path)
-        answer = c.getresponse()
-        return answer.status, answer.read().decode()
+        response = c.getresponse()
+        return response.status, response.read().decode()
 
 
 def session_of(node):
@@ -48,20 +47,20 @@ def session_of(node):
 
 
 class Reader(threading.Thread):
-    """Follows a stream; when its node is gone it goes on at the next one, as EventSource does."""
+    """Reads a stream and resumes it at the next node after a disconnect, like EventSource."""
 
     def __init__(self, c, nodes, path):
         super().__init__(daemon=True)
         self.lab, self.nodes, self.path = c, nodes, path
         self.seen = []  # (number, text, when)
-        self.moves = -1
-        self.over = False
+        self.reconnects = -1
+        self.stopped = False
 
     def run(self):
-        while not self.over:
-            self.moves += 1
+        while not self.stopped:
+            self.reconnects += 1
             try:
-                self.follow(self.nodes[self.moves % len(self.nodes)])
+                self.follow(self.nodes[self.reconnects % len(self.nodes)])
             except (OSError, http.client.HTTPException):
                 pass
 
@@ -69,10 +68,10 @@ class Reader(threading.Thread):
         c = http.client.HTTPConnection(self.lab.address(node), PORT, timeout=60)
         last = {"Last-Event-ID": str(self.seen[-1][0])} if self.seen else {}
         c.request("GET", self.path, headers=last)
-        answer = c.getresponse()
+        response = c.getresponse()
         number = None
-        while answer.status == 200 and not self.over:
-            line = answer.readline()
+        while response.status == 200 and not self.stopped:
+            line = response.readline()
             if not line:
                 return
             if line.startswith(b"id: "):
@@ -82,36 +81,36 @@ class Reader(threading.Thread):
 
 
 @steady
-def test_a_stream_goes_on_at_another_node():
-    """events appended at one node arrive at another; when that dies, at a third: none lost, none twice"""
+def test_stream_resumes_at_another_node():
+    """a reader whose node is killed resumes at another node without lost or duplicate events"""
     with Events() as c:
         first, second, third = c.nodes
         path = f"/events/{session_of(first)}/1"
         reader = Reader(c, [first, third], path)
         reader.start()
         writer = http.client.HTTPConnection(c.address(second), PORT, timeout=60)
-        told = []
+        sent_at = []
         for i in range(EVENTS):
             if i == EVENTS // 2:
                 first.kill9()
             began = time.monotonic()
             writer.request("POST", path, f"event {i}")
-            answer = writer.getresponse()
-            text = answer.read().decode()
-            premise(answer.status != 503, text)
-            assert (answer.status, text) == (200, f"{i + 1}\n"), (i, answer.status, text)
-            told.append(began)
+            response = writer.getresponse()
+            text = response.read().decode()
+            premise(response.status != 503, text)
+            assert (response.status, text) == (200, f"{i + 1}\n"), (i, response.status, text)
+            sent_at.append(began)
         wait_until(lambda: len(reader.seen) >= EVENTS, 30, "the reader has all events")
-        reader.over = True
+        reader.stopped = True
         assert [(n, t) for n, t, _ in reader.seen] == [(i + 1, f"event {i}") for i in range(EVENTS)]
-        premise(reader.moves == 1, f"{reader.moves} moves")
-        late = [(s[2] - t) * 1e3 for s, t in zip(reader.seen, told)]
-        print(f"# from POST at one node to the reader at another: {statistics.median(late):.1f} ms, "
-                 f"longest across the death {max(late):.0f} ms", flush=True)
+        premise(reader.reconnects == 1, f"{reader.reconnects} reconnects")
+        latencies = [(s[2] - t) * 1e3 for s, t in zip(reader.seen, sent_at)]
+        print(f"# from POST at one node to the reader at another: {statistics.median(latencies):.1f} ms, "
+                 f"maximum during failover {max(latencies):.0f} ms", flush=True)
 
 
-def test_a_reader_at_a_node_that_is_cut_off_is_sent_away():
-    """when a node hears no majority any more, its streams end: others may have new events"""
+def test_fenced_node_closes_streams():
+    """a node that loses its quorum closes its streams, because it may be missing events"""
     with Events() as c:
         first, *others = c.nodes
         path = f"/events/{session_of(first)}/1"
@@ -129,8 +128,8 @@ def test_a_reader_at_a_node_that_is_cut_off_is_sent_away():
             node.cont()
 
 
-def test_a_node_whose_loop_hangs_says_so():
-    """while the node's loop stands still /readyz is 503; /livez says so, and is 503 when it lasts"""
+def test_probes_report_stalled_loop():
+    """an event loop stall fails /readyz immediately and /livez after the stall timeout"""
     with Events(ERLMCP_HUNG_AFTER="3") as c:
         node = c.nodes[0]
         assert c.get(node, "/readyz")[0] == 200
@@ -141,15 +140,14 @@ def test_a_node_whose_loop_hangs_says_so():
             assert status == 503 and "standing_still" in text, (status, text)
             status, text = c.get(node, "/livez")
             assert status == 200 and text.startswith("alive: "), (status, text)
-            wait_until(lambda: c.get(node, "/livez")[0] == 503, 30, "it counts as hung")
+            wait_until(lambda: c.get(node, "/livez")[0] == 503, 30, "/livez fails")
             assert c.get(node, "/health")[0] == 503
         wait_until(lambda: c.get(node, "/readyz")[0] == 200, 60, "it serves again")
         assert c.get(node, "/livez") == (200, "alive\n")
 
 
-def rush(address, path):
-    """All clients of a dead node come at once: streams, and some large bodies. Returns how many streams
-    were opened."""
+def connect_burst(address, path):
+    """Connect all clients at once, a few with large bodies, and return the number of successful responses."""
     waiting = selectors.DefaultSelector()
     body = b"x" * (1 << 20)
     opened = 0
@@ -171,9 +169,9 @@ def rush(address, path):
                 left = key.data[key.fileobj.send(key.data[:65536]):]
                 waiting.modify(key.fileobj, selectors.EVENT_WRITE if left else selectors.EVENT_READ, left)
             else:
-                answer = key.fileobj.recv(1024)
-                premise(not answer.startswith(b"HTTP/1.1 503"), answer)
-                assert answer.startswith(b"HTTP/1.1 200"), answer
+                response = key.fileobj.recv(1024)
+                premise(not response.startswith(b"HTTP/1.1 503"), response)
+                assert response.startswith(b"HTTP/1.1 200"), response
                 waiting.unregister(key.fileobj)
                 opened += 1
     for s in sockets:
@@ -182,8 +180,8 @@ def rush(address, path):
 
 
 @steady
-def test_a_rush_of_clients_disturbs_no_heartbeat():
-    """5,000 clients of a dead node come to another at once: all are served, no member is lost from sight"""
+def test_connection_burst_does_not_delay_heartbeats():
+    """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
     with Events() as c:
         first, second, third = c.nodes
         path = f"/events/{session_of(first)}/1"
@@ -192,10 +190,10 @@ def test_a_rush_of_clients_disturbs_no_heartbeat():
         post.request("POST", path, "first")
         assert post.getresponse().read() == b"1\n"
         first.kill9()
-        wait_until(lambda: "degraded" in (second.state(), third.state()), 30, "its death is known")
+        wait_until(lambda: "degraded" in (second.state(), third.state()), 30, "the failure is detected")
         c.wait_states([second, third], "degraded")
         marks = {node: node.log.mark() for node in (second, third)}
-        assert rush(c.address(second), path) == CLIENTS
+        assert connect_burst(c.address(second), path) == CLIENTS
         for node, mark in marks.items():
             premise(not node.log.grep(r"lost|fenced|syncing", since=mark), node)
 

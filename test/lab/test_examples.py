@@ -1,4 +1,4 @@
-"""The clients of examples/, each told all nodes: the one that works on their call is killed."""
+"""The clients in examples/, given the URLs of all nodes, survive the failure of their call's owner."""
 
 import os
 import shutil
@@ -13,40 +13,40 @@ import tap
 EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "examples")
 
 
-def ride(*client, **settings):
-    """Start a client, kill the node that works on its call, and return what it said."""
+def run_with_failover(*client, **settings):
+    """Start a client, kill the node that executes its call, and return the result line."""
     with Tools() as lab:
         urls = ",".join(f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes)
         with subprocess.Popen([*client, urls, "slow", '{"steps": 8}'], stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True, **settings) as process:
             lab.worker().kill9()
-            said, complaints = process.communicate(timeout=PATIENCE_S)
-    tap.note(complaints)
-    assert process.returncode == 0, complaints
-    tools, result = (line for line in said.splitlines() if not line.startswith("progress: "))
+            output, errors = process.communicate(timeout=PATIENCE_S)
+    tap.note(errors)
+    assert process.returncode == 0, errors
+    tools, result = (line for line in output.splitlines() if not line.startswith("progress: "))
     assert tools.startswith("tools: ") and "slow" in tools and "write" in tools, tools
     return result
 
 
 def test_python():
-    """Python, without any package"""
-    assert ride("python3", os.path.join(EXAMPLES, "python", "client.py")) == "result: done"
+    """the Python client, which uses only the standard library, survives a failover"""
+    assert run_with_failover("python3", os.path.join(EXAMPLES, "python", "client.py")) == "result: done"
 
 
 def test_typescript():
-    """TypeScript, with the official SDK"""
+    """the TypeScript client, which uses the official SDK, survives a failover"""
     if not os.path.exists(NODE):
         raise tap.Skip("the official SDK is not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-example-") as directory:
         shutil.copy(os.path.join(EXAMPLES, "typescript", "package.json"), directory)
         shutil.copy(os.path.join(EXAMPLES, "typescript", "client.ts"), directory)
         os.symlink(os.path.join(CLIENTS, "node_modules"), os.path.join(directory, "node_modules"))
-        assert ride(NODE, "client.ts", cwd=directory) == "result: done"
+        assert run_with_failover(NODE, "client.ts", cwd=directory) == "result: done"
 
 
 def test_erlang():
-    """Erlang, with OTP alone"""
-    result = ride(os.path.join(EXAMPLES, "erlang", "client.escript"))
+    """the Erlang client, which uses only OTP, survives a failover"""
+    result = run_with_failover(os.path.join(EXAMPLES, "erlang", "client.escript"))
     assert result.startswith("result: {") and '"text":"done"' in result, result
 
 

@@ -1,10 +1,10 @@
-"""Faults on real files, below everything that a simulation replaces. Vocabulary: lab.py.
+"""Fault injection in the storage layer that the simulator replaces. See lab.py for the harness.
 
-A writer (writer.c: the consensus module with the real storage backend) or a whole cluster runs under strace,
-which kills it at its Nth call of some system call, or lets that call fail; or on a small
-file system that is filled to the brim. Afterwards everything that was acknowledged is there.
+The writer (writer.c: consensus with the real storage backend) or a cluster node runs under strace,
+which kills it or injects an error at the Nth occurrence of a system call. Other tests fill a small
+file system. No acknowledged write may be lost.
 
-    --thorough      many more places to die at; minutes
+    --thorough      test many more crash points (takes minutes)
 """
 
 import json
@@ -21,12 +21,12 @@ from test_cluster import Cluster
 CALLS = ("io_submit", "pwrite64", "pwritev2", "fsync", "fdatasync", "rename", "linkat",
          "ftruncate", "unlink", "fallocate", "openat")
 THOROUGH = "--thorough" in sys.argv
-NEW = 12  # numbers that a life of the writer is asked to add
-LIFE_MAX_S = 120
+ENTRIES_PER_RUN = 12  # each entry holds one number
+RUN_TIMEOUT_S = 120
 
 
 class Writer:
-    """A directory and all lives of the writer on it, with what they promised."""
+    """Runs the writer repeatedly on one directory and tracks the acknowledged entries."""
 
     def __init__(self, n_nodes=1):
         self.n_nodes = n_nodes
@@ -41,48 +41,48 @@ class Writer:
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def reset(self):
-        """A new disk."""
+        """Start again with an empty directory."""
         shutil.rmtree(self.directory)
         os.mkdir(self.directory)
         self.next = 1
         self.acknowledged = set()
         self.term = 0
 
-    def live(self, fault=None):
-        """One life; fault is strace's injection. Returns the exit code and what it said."""
-        command = [self.program, self.directory, str(self.n_nodes), str(self.next), str(NEW)]
+    def run_once(self, fault=None):
+        """Run the writer with an optional strace injection, and return its exit code and output."""
+        command = [self.program, self.directory, str(self.n_nodes), str(self.next), str(ENTRIES_PER_RUN)]
         if fault and fault.startswith("io_submit"):  # strace counts the calls of each thread
             command = ["env", "UV_THREADPOOL_SIZE=1"] + command
         if fault:
             command = ["strace", "-f", "-qqq", "-o", "/dev/null", "-e", "trace=" + fault.split(":")[0],
                        "-e", "signal=none", "-e", "inject=" + fault] + command
-        done = subprocess.run(command, capture_output=True, text=True, timeout=LIFE_MAX_S,
+        done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S,
                               check=False)
         self.check(done.stdout)
-        self.next += NEW
+        self.next += ENTRIES_PER_RUN
         return done.returncode, done.stdout + done.stderr
 
     def check(self, text):
-        """What it found on its disk, and what it promises from now on."""
+        """Check the recovered entries and term, and record new acknowledgments."""
         lines = [line.split(" ", 1) for line in text.splitlines() if " " in line]
         found = {int(rest) for word, rest in lines if word == "has"}
         for word, rest in lines:
             if word == "term":
                 lost = self.acknowledged - found
-                assert not lost, f"acknowledged, and gone: {sorted(lost)}"
+                assert not lost, f"acknowledged entries were lost: {sorted(lost)}"
                 assert not [n for n in found if n >= self.next], "entries that were never written"
                 assert int(rest) > self.term, f"term {rest} after term {self.term}"
                 self.term = int(rest)
             elif word == "ok":
                 self.acknowledged.add(int(rest))
 
-    def live_well(self):
-        code, text = self.live()
-        assert code == 0, f"does not start after that: {text[-400:]}"
+    def run_without_faults(self):
+        code, text = self.run_once()
+        assert code == 0, f"the writer failed without an injected fault: {text[-400:]}"
 
 
 def needs_strace():
-    """strace has to be there, and to be allowed to look into its children."""
+    """Skip the test unless strace is installed and may trace its children."""
     try:
         subprocess.run(["strace", "-qqq", "-o", "/dev/null", "-e", "trace=none", "true"], check=True,
                        capture_output=True, timeout=20)
@@ -94,86 +94,86 @@ def died(code):
     return code in (-9, 137)
 
 
-def sweep(writer, places, each_new):
-    """Kill a life at each place; the next one proves that nothing was lost."""
+def sweep(writer, occurrences, reset_disk):
+    """Kill the writer at each crash point, verify recovery, and return the number of kills."""
     kills = 0
     for call in CALLS:
-        for place in places:
-            if each_new:
+        for occurrence in occurrences:
+            if reset_disk:
                 writer.reset()
-            code, text = writer.live(f"{call}:signal=KILL:when={place}")
-            assert died(code) or code == 0, f"{call} {place}: {code}, {text[-400:]}"
+            code, text = writer.run_once(f"{call}:signal=KILL:when={occurrence}")
+            assert died(code) or code == 0, f"{call} {occurrence}: {code}, {text[-400:]}"
             kills += died(code)
             if not died(code):
-                break  # it does not come to so many calls
-            if each_new:
-                writer.live_well()
-    writer.live_well()
+                break  # the writer makes fewer calls than this
+            if reset_disk:
+                writer.run_without_faults()
+    writer.run_without_faults()
     assert writer.acknowledged, "nothing was acknowledged, so nothing was proved"
     print(f"# {kills} kills, {len(writer.acknowledged)} numbers acknowledged on the last disk")
     return kills
 
 
-def test_kill_at_founding():
-    """killed at each system call of its first life, a node is founded all the same"""
+def test_kill_during_bootstrap():
+    """a node recovers from a crash at any system call during bootstrap"""
     needs_strace()
     with Writer() as w:
-        assert sweep(w, range(1, 40 if THOROUGH else 4), each_new=True) > 15
+        assert sweep(w, range(1, 40 if THOROUGH else 4), reset_disk=True) > 15
 
 
 def test_kill_while_writing():
-    """killed at each system call, a node keeps what it acknowledged, and its term"""
+    """a node keeps its term and acknowledged entries after a crash at any system call"""
     needs_strace()
     with Writer() as w:
-        w.live_well()
-        assert sweep(w, range(1, 60 if THOROUGH else 9), each_new=False) > 30
+        w.run_without_faults()
+        assert sweep(w, range(1, 60 if THOROUGH else 9), reset_disk=False) > 30
 
 
 def test_kill_three():
     """three nodes killed together at any system call keep terms, votes and what was acknowledged"""
     needs_strace()
     with Writer(3) as w:
-        w.live_well()
-        places = range(1, 80) if THOROUGH else (4, 19)
-        assert sweep(w, places, each_new=False) > 8
+        w.run_without_faults()
+        occurrences = range(1, 80) if THOROUGH else (4, 19)
+        assert sweep(w, occurrences, reset_disk=False) > 8
 
 
 def test_failing_calls():
-    """after a failed write or sync nothing is acknowledged any more, and nothing was lost"""
+    """a failed write or sync stops acknowledgments and loses no data"""
     needs_strace()
     failed = 0
     with Writer() as w:
-        w.live_well()
+        w.run_without_faults()
         for call in ("io_submit", "pwrite64", "fsync", "fdatasync", "rename", "ftruncate"):
-            for place in range(1, 20 if THOROUGH else 6):
-                code, text = w.live(f"{call}:error=EIO:when={place}")
-                assert code in (0, 2, 3), f"{call} {place}: {code}, {text[-400:]}"
+            for occurrence in range(1, 20 if THOROUGH else 6):
+                code, text = w.run_once(f"{call}:error=EIO:when={occurrence}")
+                assert code in (0, 2, 3), f"{call} {occurrence}: {code}, {text[-400:]}"
                 if code == 0:
                     continue
                 failed += 1
                 assert "fatal: " in text or "cannot start: " in text, \
-                    f"{call} {place}: {code}, no reason given: {text[-200:]}"
-                told = text.split("fatal: ")[0]
-                assert text.count("ok ") == told.count("ok "), "acknowledged after a failure"
-        w.live_well()
+                    f"{call} {occurrence}: {code}, no reason given: {text[-200:]}"
+                before_failure = text.split("fatal: ")[0]
+                assert text.count("ok ") == before_failure.count("ok "), "acknowledged after a failure"
+        w.run_without_faults()
     assert failed > 10
-    print(f"# {failed} lives ended by a failed call")
+    print(f"# {failed} runs ended with a failed system call")
 
 
 def test_failing_fill():
-    """a segment that cannot be filled beforehand holds up nothing"""
+    """a failure to prefill a segment does not block writes"""
     needs_strace()
     with Writer() as w:
         for error in ("EIO", "EOPNOTSUPP", "ENOSPC"):
-            for place in (1, 65):
-                code, text = w.live(f"pwritev2:error={error}:when={place}")
-                assert code == 0, f"{error} {place}: {code}, {text[-400:]}"
-        w.live_well()
-        assert len(w.acknowledged) == 7 * NEW, "all was acknowledged"
+            for occurrence in (1, 65):
+                code, text = w.run_once(f"pwritev2:error={error}:when={occurrence}")
+                assert code == 0, f"{error} {occurrence}: {code}, {text[-400:]}"
+        w.run_without_faults()
+        assert len(w.acknowledged) == 7 * ENTRIES_PER_RUN, "some entries were not acknowledged"
 
 
 class SmallDisks(Cluster):
-    """Three nodes, each on a file system of its own with little room."""
+    """Three nodes, each on its own small file system."""
 
     MIB = 160
 
@@ -186,7 +186,7 @@ class SmallDisks(Cluster):
         return super().__enter__()
 
     def mount(self, node):
-        """A loop device, or memory where loop devices are not allowed: what it became."""
+        """Mount a loop device, or tmpfs as a fallback, and return a description of it."""
         image = node.data + ".img"
         with open(image, "wb") as file:
             file.truncate(self.MIB << 20)
@@ -206,7 +206,7 @@ class SmallDisks(Cluster):
         super().close()
 
     def fill(self, node):
-        """Not a block is left."""
+        """Allocate all free blocks of the node's file system."""
         size = 0
         with open(os.path.join(node.data, "filler"), "wb") as file:
             for step in (16 << 20, 1 << 20, 1 << 12):
@@ -221,7 +221,7 @@ class SmallDisks(Cluster):
         os.remove(os.path.join(node.data, "filler"))
 
     def pour(self):
-        """Write 3.6 MB in pieces of 60 kB; how many of the 60 were acknowledged."""
+        """Write 60 values of 60 kB and return how many were acknowledged."""
         try:
             return self.leader(timeout=60).eval(
                 f"[erlmcp_session:put({self.session}, big, <<0:480000>>)"
@@ -230,81 +230,81 @@ class SmallDisks(Cluster):
             return 0  # the leader changed
 
     def pour_past_reserve(self):
-        """More than the three segments that a node has allocated ahead."""
-        poured = 0
+        """Write more than the three segments that a node preallocates."""
+        written = 0
 
         def enough():
-            nonlocal poured
-            poured += self.pour()
-            return poured > 450
+            nonlocal written
+            written += self.pour()
+            return written > 450
         wait_until(enough, 300, "27 MB are written")
 
     def complaining(self, alarm="disk_full"):
-        """The nodes on which this alarm stands, as Prometheus is told."""
-        stands = f'erlmcp_alarm_active{{alarm="{alarm}"}} 1'
+        """Return the nodes whose metrics report this alarm as active."""
+        sample = f'erlmcp_alarm_active{{alarm="{alarm}"}} 1'
         return [node for node in self.nodes
-                if stands in node.run("erlmcp-admin", "metrics", "alarm_active").stdout]
+                if sample in node.run("erlmcp-admin", "metrics", "alarm_active").stdout]
 
     def refused(self):
-        """Writes are refused for want of space, and say so."""
+        """Return whether writes are rejected for lack of disk space."""
         self.pour()
         return "no space left on the disk" in self.put(self.leader(), 1, key="probe")
 
 
-def finally_show(c, value):
-    """All serve; none of them shows anything older."""
+def assert_converged(c, value):
+    """Wait until all nodes serve, then check that each returns this value."""
     c.wait_serving(timeout=60)
     for node in c.nodes:
-        shown = c.read(node)
-        assert shown == value, f"{node} shows {shown}, not {value}"
+        actual = c.read(node)
+        assert actual == value, f"{node} returned {actual}, expected {value}"
 
 
-def answers(c, value):
-    """Does somebody who leads accept this?"""
+def accepts_write(c, value):
+    """Return whether the current leader accepts a write."""
     try:
         return c.put(c.leader(timeout=60), value) == "ok"
     except RuntimeError:
-        return False  # it has just ended, or is not up yet
+        return False  # the node has just exited or is still starting
 
 
 def test_full_follower():
-    """a follower without disk space holds nobody up, is known to all, and catches up with space"""
+    """a follower with a full disk blocks no writes, raises an alarm, and catches up once space is freed"""
     with SmallDisks() as c:
         full = c.follower()
         c.fill(full)
         c.pour_past_reserve()
-        wait_until(lambda: answers(c, 7), 60, "the others accept a write")
-        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node names it")
+        wait_until(lambda: accepts_write(c, 7), 60, "the others accept a write")
+        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
         for node in c.nodes:
             assert f"{full} stores nothing: one more failure stops writes" in node.status()["why"]
-        # It applies what it keeps in memory; then it lacks entries, and reads would wait in vain.
+        # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
         wait_until(lambda: c.pour() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
-                   300, "the full node takes no clients")
+                   300, "the full node is not ready")
         left = c.others(full)
         for node in left:
-            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} takes clients")
+            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
         away = next(node for node in left if node != c.leader())
-        asked = c.leader().run("erlmcp-admin", "whatif", f"-{away}", "--json").stdout
-        assert not json.loads(asked)["writes"], asked
+        prediction = c.leader().run("erlmcp-admin", "whatif", f"-{away}", "--json").stdout
+        assert not json.loads(prediction)["writes"], prediction
         c.make_room(full)
-        finally_show(c, 7)
-        wait_until(lambda: not c.complaining("member_not_storing"), 60, "the alarms end")
+        assert_converged(c, 7)
+        wait_until(lambda: not c.complaining("member_not_storing"), 60, "the alarms are cleared")
 
 
-def test_leader_lost_beside_full_disk():
-    """with a full disk beside a lost leader nobody serves, and every node says what to do"""
+def test_leader_failure_with_full_follower():
+    """losing the leader while a follower's disk is full stops service, and diagnostics give the fix"""
     with SmallDisks() as c:
         full = c.follower()
         c.fill(full)
         c.pour_past_reserve()
-        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node names it")
+        wait_until(lambda: len(c.complaining("member_not_storing")) == 3, 60, "every node raises the alarm")
         leader = c.leader()
-        asked = leader.run("erlmcp-admin", "whatif", f"-{leader}").stdout
-        assert "Nobody would serve: a new leader has to store an entry" in asked, asked
+        prediction = leader.run("erlmcp-admin", "whatif", f"-{leader}").stdout
+        assert "Nobody would serve: a new leader has to store an entry" in prediction, prediction
         leader.kill9()
         other = c.others(full, leader)[0]
         wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
-                   "the new leader tells what it waits for")
+                   "the new leader reports why it is not ready")
         assert f"{full} stores nothing: writes wait, 1 can store and 2 are needed" in other.status()["why"]
         assert "Free space" in other.run("erlmcp-admin", "explain").stdout
         c.make_room(full)
@@ -312,38 +312,38 @@ def test_leader_lost_beside_full_disk():
 
 
 def test_full_majority():
-    """a full leader loses nothing; a full majority refuses with the reason, until there is space"""
+    """a full leader disk loses no data, and a majority of full disks rejects writes until space is freed"""
     with SmallDisks() as c:
         c.fill(c.leader())
         c.pour_past_reserve()
-        wait_until(lambda: answers(c, 7), 60, "one full disk of three is no reason")
+        wait_until(lambda: accepts_write(c, 7), 60, "writes succeed with one full disk")
         for node in c.nodes:
             c.fill(node)
-        wait_until(c.refused, 300, "a full majority refuses")
+        wait_until(c.refused, 300, "writes are rejected")
         wait_until(lambda: len(c.complaining()) >= 2, 60,
-                   "whoever has no space says so, not only the leader")
-        shown = c.read(c.leader(timeout=60))
-        assert shown == 7, f"reads are answered, not with {shown}"
+                   "at least two nodes raise disk_full")
+        actual = c.read(c.leader(timeout=60))
+        assert actual == 7, f"the read returned {actual}, expected 7"
         for node in c.nodes:
-            assert node.running(), f"{node} ended"
+            assert node.running(), f"{node} exited"
             c.make_room(node)
-        wait_until(lambda: answers(c, 8), 60, "service returns by itself")
-        finally_show(c, 8)
-        wait_until(lambda: not c.complaining(), 60, "the alarms end")
+        wait_until(lambda: accepts_write(c, 8), 60, "writes succeed again")
+        assert_converged(c, 8)
+        wait_until(lambda: not c.complaining(), 60, "the alarms are cleared")
 
 
-def ends_on_write(c, node):
-    """Ask a node for a write; true when it has ended."""
+def exits_on_write(c, node):
+    """Send a write to the node and return whether it has exited."""
     try:
         if node.running():
             c.put(node, 6)
     except (RuntimeError, subprocess.TimeoutExpired):
-        pass  # it ended meanwhile
+        pass  # the node exited during the write
     return not node.running()
 
 
 def test_failed_sync_of_a_member():
-    """a member whose sync fails stops with the reason; the others serve, and it comes back"""
+    """a member whose sync fails logs the cause, exits and can rejoin, while the others keep serving"""
     needs_strace()
     with Cluster() as c:
         leader = c.leader()
@@ -353,7 +353,7 @@ def test_failed_sync_of_a_member():
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         rest = c.others(leader)
         try:
-            wait_until(lambda: ends_on_write(c, leader), 60, f"{leader} ends")
+            wait_until(lambda: exits_on_write(c, leader), 60, f"{leader} exits")
         finally:
             tracer.terminate()
             tracer.wait()
@@ -361,7 +361,7 @@ def test_failed_sync_of_a_member():
         assert leader.log.grep("cannot write the log: .*i/o error")
         c.wait_put(rest[0], 7)
         leader.start()
-        finally_show(c, 7)
+        assert_converged(c, 7)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""MCP servers of others behind erlmcp, as they are: doc/guides/upstream-servers.md."""
+"""Unmodified stdio upstreams behind the gateway. See doc/guides/upstream-servers.md."""
 
 import json
 import os
@@ -25,7 +25,7 @@ def python(kind, **settings):
 
 
 class Gateway(Lab):
-    """Nodes with these servers."""
+    """A cluster configured with the given upstreams."""
 
     mode = "loopback"  # its clients are on this host
 
@@ -41,7 +41,7 @@ class Gateway(Lab):
         self.log = self.nodes[0].log
 
     def serve(self, *up):
-        """Until these servers have told what they have."""
+        """Start the nodes and wait until the named upstreams have listed their tools."""
         self.start()
         self.wait_serving()
         for name in up:
@@ -53,7 +53,7 @@ class Gateway(Lab):
 
 
 def processes(word, lab):
-    """Numbers of those that a lab's servers are, with this word in their command."""
+    """Return the PIDs of the lab's upstream processes whose command line contains `word`."""
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         try:
@@ -66,8 +66,8 @@ def processes(word, lab):
     return found
 
 
-def test_a_server_is_as_if_its_client_had_started_it():
-    """progress, questions, folders, changed lists and resources pass; two clients never share what it remembers"""
+def test_upstream_is_proxied_transparently():
+    """elicitation, roots and notifications are relayed, and clients do not share upstream state"""
     with Gateway(good=python("good", prefix="", forwardRoots=True)).serve("good") as lab:
         one, two = lab.talk(), lab.talk()
         assert one.call("remember", word="a") == "a"
@@ -86,8 +86,8 @@ def test_a_server_is_as_if_its_client_had_started_it():
         two.close()
 
 
-def test_a_question_outlives_the_call_beside_it():
-    """two calls of a client at once: one asks, the other ends before the client has answered"""
+def test_elicitation_outlives_concurrent_call():
+    """a pending elicitation survives the completion of another call from the same client"""
     with Gateway(crosses=python("crosses", prefix="")).serve("crosses") as lab:
         client = lab.talk()
         client.say(id="greet", method="tools/call", params={"name": "greet"})
@@ -96,11 +96,11 @@ def test_a_question_outlives_the_call_beside_it():
         client.close()
 
 
-def test_what_the_file_says_of_a_server():
-    """one that is shared has one memory and asks nobody; tools that are not allowed are not found, nor called"""
+def test_shared_state_and_tool_filter():
+    """a shared upstream has one state and cannot elicit, and filtered tools cannot be listed or called"""
     shared = python("good", state="shared", tools=["remember", "gr*", "!grow"], prefix="a.")
     with Gateway(all=shared, long=python("good", tools=["greet"], prefix="x" * 40)).serve("all", "long") as lab:
-        assert lab.log.grep("x{40}greet has 45 characters"), "clients may refuse it"
+        assert lab.log.grep("x{40}greet has 45 characters"), "no warning about the long tool name"
         one, two = lab.talk(), lab.talk()
         assert [tool["name"] for tool in one.ask("tools/list")["result"]["tools"]] == [
             "a.greet", "a.remember", "x" * 40 + "greet"]
@@ -113,7 +113,7 @@ def test_what_the_file_says_of_a_server():
 
 
 def test_official_clients():
-    """official clients of both eras: progress, a question, and one process for all requests of a client"""
+    """official clients with and without sessions get progress, elicitation and a single upstream process"""
     with Gateway(good=python("good", prefix="")).serve("good") as lab, Serve("--state", "user") as local:
         for version, url in (("v1", lab.url), ("modern", lab.url), ("pinned", local.url)):
             client = Client(version, url)
@@ -130,50 +130,50 @@ def test_official_clients():
             client.close()
 
 
-def listed(answer):
-    """A list in the order of names, without what is not passed on: tasks of 2025-11-25."""
+def normalize_list(answer):
+    """Sort a list result and remove the 2025-11-25 task features, which the gateway does not relay."""
     (_, entries), = answer["result"].items()
     return sorted((json.dumps({key: value for key, value in entry.items() if key != "execution"}, sort_keys=True)
                    for entry in entries if entry.get("execution", {}).get("taskSupport") != "required"))
 
 
 def everything(conversation):
-    """What server-everything answers to all that does not depend on the moment."""
-    answers = {what: listed(conversation.ask(what))
+    """Collect the responses of server-everything to deterministic requests."""
+    answers = {what: normalize_list(conversation.ask(what))
                for what in ("tools/list", "prompts/list", "resources/list", "resources/templates/list")}
     tools = {"echo": {"message": "hi"}, "get-annotated-message": {"messageType": "error", "includeImage": True},
              "get-resource-links": {"count": 2}, "get-structured-content": {"location": "Chicago"},
              "get-sum": {"a": 1, "b": 2.5}, "get-tiny-image": {"a": "b"}, "gzip-file-as-resource": {
                  "name": "a.gz", "data": "data:text/plain,hello"}, "trigger-elicitation-request": {},
              "trigger-long-running-operation": {"duration": 0.2, "steps": 2}, "get-roots-list": {}}
-    asked = [("tools/call", {"name": name, "arguments": arguments}) for name, arguments in tools.items()]
-    asked += [("tools/call", {"name": "echo", "arguments": {"message": 1}}),
+    requests = [("tools/call", {"name": name, "arguments": arguments}) for name, arguments in tools.items()]
+    requests += [("tools/call", {"name": "echo", "arguments": {"message": 1}}),
               ("resources/read", {"uri": "demo://resource/static/document/features.md"}),
               ("resources/read", {"uri": "demo://resource/session/a.gz"}),
               ("prompts/get", {"name": "args-prompt", "arguments": {"city": "Bern"}}),
               ("completion/complete", {"ref": {"type": "ref/prompt", "name": "completable-prompt"},
                                        "argument": {"name": "department", "value": "S"}})]
-    for method, params in asked:
+    for method, params in requests:
         answer = conversation.ask(method, **params)
         answers[f"{method} {json.dumps(params)}"] = answer.get("result", answer.get("error"))
     return answers
 
 
 def compare(lab):
-    """Does server-everything answer through the gateway as to a client that started it?"""
+    """Check that server-everything responds identically through the gateway and directly."""
     direct, through = Conversation(NODE, EVERYTHING, stderr=subprocess.DEVNULL), lab.talk()
-    expected, told = everything(direct), everything(through)
+    expected, actual = everything(direct), everything(through)
     direct.process.kill()
     direct.process.wait()
     through.close()
-    different = [question for question in expected if expected[question] != told[question]]
-    for question in different:
-        tap.note(f"{question}: {json.dumps(expected[question])[:800]}\n... {json.dumps(told[question])[:800]}")
+    different = [request for request in expected if expected[request] != actual[request]]
+    for request in different:
+        tap.note(f"{request}: {json.dumps(expected[request])[:800]}\n... {json.dumps(actual[request])[:800]}")
     assert not different, different
 
 
-def test_the_same_answers_as_direct():
-    """server-everything answers through the gateway as it does to a client that started it"""
+def test_responses_match_direct_connection():
+    """server-everything responds identically through the gateway and directly"""
     if not os.path.exists(EVERYTHING):
         raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
     with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}).serve("all") as lab:
@@ -181,23 +181,23 @@ def test_the_same_answers_as_direct():
 
 
 def test_well_known_servers():
-    """servers from npm for files, memory, time and thinking: each tool and each answer is as without the gateway"""
+    """the filesystem, memory, time and thinking servers return the same results through the gateway"""
     if not real_servers.installed():
-        raise tap.Skip("they are not installed: tools/node-deps.sh")
-    with tempfile.TemporaryDirectory() as folder:
-        os.mkdir(os.path.join(folder, "empty"))
-        entries = real_servers.servers(folder)
-        expected, told = real_servers.answers(folder, entries), []
+        raise tap.Skip("the servers are not installed: tools/node-deps.sh")
+    with tempfile.TemporaryDirectory() as directory:
+        os.mkdir(os.path.join(directory, "empty"))
+        entries = real_servers.servers(directory)
+        expected, actual = real_servers.answers(directory, entries), []
         with Gateway(**entries).serve(*entries) as lab:
             through = lab.talk()
             for call in expected:
-                told.append({**call, "result": through.ask("tools/call", **call["params"])["result"]})
+                actual.append({**call, "result": through.ask("tools/call", **call["params"])["result"]})
             through.close()
-    assert told == expected, [(one, other) for one, other in zip(told, expected) if one != other]
+    assert actual == expected, [(one, other) for one, other in zip(actual, expected) if one != other]
 
 
-def test_a_bad_server_hurts_only_itself():
-    """each says what is wrong with it, at once; the good one answers as ever"""
+def test_upstream_failures_are_isolated():
+    """each faulty upstream produces a specific error, and a healthy upstream is unaffected"""
     bad = {"crashes": python("crashes"), "silent": python("silent", timeout=1), "garbage": python("garbage"), "floods": python("floods"),
            "missing": {"command": "there-is-no-such-program"}, "leaves": {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}}
     with Gateway(good=python("good"), **bad).serve("good", "crashes", "silent") as lab:
@@ -209,15 +209,15 @@ def test_a_bad_server_hurts_only_itself():
         assert "Outcome unknown" in client.call("silent_remember", word="a")
         assert client.call("silent_slow") == "silent: no answer within 1 s"
         assert client.call("good_remember", word="b") == "a b"
-        for name, why in (("missing", "there-is-no-such-program: this node has no such program"), ("leaves", "exited 7 after [0-9]+ ms: why"),
+        for name, reason in (("missing", "there-is-no-such-program: this node has no such program"), ("leaves", "exited 7 after [0-9]+ ms: why"),
                           ("garbage", "it does not speak MCP")):
-            wait_until(lambda name=name, why=why: lab.log.grep(f"MCP server {name}: .*{why}"), 10, f"{name}: {why}")
+            wait_until(lambda name=name, reason=reason: lab.log.grep(f"MCP server {name}: .*{reason}"), 10, f"{name}: {reason}")
         assert client.call("good_remember", word="c") == "a b c"
         client.close()
 
 
-def test_who_begins_anew_says_so():
-    """a process is killed: a call that reads goes on with the next one, and its client hears once that memory is gone"""
+def test_upstream_restart_is_reported_to_client():
+    """a read-only call is retried after its process is killed, and the state loss is reported once"""
     with Gateway(good=python("good", prefix="")).serve("good") as lab:
         client = lab.talk()
         assert client.call("remember", word="a") == "a"
@@ -233,7 +233,7 @@ def test_who_begins_anew_says_so():
 
 
 def test_a_session_outlives_its_node():
-    """the node is killed whose process works on a call that reads: another node's process answers it, in the same session"""
+    """a read-only call fails over within the same session when its owner is killed"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         client = lab.talk()
         client.say(id="slow", method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
@@ -245,8 +245,8 @@ def test_a_session_outlives_its_node():
         client.close()
 
 
-def test_nothing_outlives_its_node():
-    """a node is stopped, then killed: of its servers nothing is left, not even what they started and what ends for nobody"""
+def test_upstreams_exit_with_their_node():
+    """stopping or killing a node ends its upstreams and their children, even those that ignore signals"""
     for end, code in (("stop", 0), ("kill9", -signal.SIGKILL)):
         with Gateway(silent=python("silent"), forks=python("forks")).serve("silent", "forks") as lab:
             assert len(processes("trap", lab)) == 1 and len(processes(SERVER, lab)) == 2
@@ -255,13 +255,13 @@ def test_nothing_outlives_its_node():
             client.say(id=10, method="tools/call", params={"name": "forks_slow", "_meta": {"progressToken": 1}})
             client.notified("progress")
             assert getattr(lab.nodes[0], end)() == code
-            wait_until(lambda lab=lab: not processes("", lab), 10, f"all are gone after {end}")
+            wait_until(lambda lab=lab: not processes("", lab), 10, f"all processes have exited after {end}")
             client.process.kill()
             client.process.wait()
 
 
 class Serve(subprocess.Popen):
-    """`erlmcp serve` with a server of ours; nothing of it may be left at the end."""
+    """Runs `erlmcp serve` with the test upstream, and checks that it cleans up on exit."""
 
     def __init__(self, *words):
         self.directory = tempfile.TemporaryDirectory()
@@ -272,11 +272,11 @@ class Serve(subprocess.Popen):
         self.hear("6 tools")
 
     def hear(self, words):
-        """The line of standard error that has these; what a slow machine is warned of stands between."""
+        """Return the next stderr line that contains `words`, skipping others such as stall warnings."""
         return next(line for line in self.stderr if words in line)
 
     def lines(self):
-        """What its server wrote."""
+        """Return the lines that the upstream has written."""
         try:
             with open(self.written, encoding="utf-8") as file:
                 return file.read().split()
@@ -284,19 +284,19 @@ class Serve(subprocess.Popen):
             return []
 
     def left(self):
-        """Its processes, all of which have that file in their command, and its folders."""
+        """Return the remaining processes (found by their output file argument) and temporary directories."""
         found = subprocess.run(["pgrep", "-f", self.written], stdout=subprocess.PIPE, text=True, check=False).stdout.split()
         return found + [name for name in os.listdir(self.directory.name) if name != "written.txt"]
 
     def __exit__(self, *what):
         self.kill()
         super().__exit__(*what)
-        wait_until(lambda: not self.left(), 30, "nothing is left")
+        wait_until(lambda: not self.left(), 30, "no processes or directories remain")
         self.directory.cleanup()
 
 
-def test_one_command_is_enough():
-    """`erlmcp serve -- COMMAND`, and with three nodes: tells the URL, serves the tools under their own names, and leaves nothing behind"""
+def test_serve_command():
+    """`erlmcp serve -- COMMAND` with one or three nodes prints its URL, serves unprefixed tools and cleans up"""
     for words in ((), ("--nodes", "3")):
         with Serve(*words) as serve:
             client = Conversation(ERLMCP, "stdio", "--connect", serve.url)
@@ -306,8 +306,8 @@ def test_one_command_is_enough():
             assert serve.wait(timeout=30) == 0
 
 
-def test_three_nodes_that_die():
-    """each node is killed as `erlmcp serve --nodes 3` tells; official clients that call all the time see no error, nothing is done twice"""
+def test_session_clients_survive_node_failures():
+    """killing each node of `erlmcp serve --nodes 3` under load causes no client errors or duplicate execution"""
     kill_nodes_under_load("session", "--negotiate")
 
 
@@ -321,8 +321,8 @@ def kill_nodes_under_load(state, load_option):
         raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
             [NODE, "load.mjs", serve.url, "6", load_option], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
-        told = iter(serve.stdout.readline, "It starts again by itself, and has all that it had.\n")
-        pids = [int(line.split()[2]) for line in told if "kill -9" in line]
+        actual = iter(serve.stdout.readline, "It starts again by itself, and has all that it had.\n")
+        pids = [int(line.split()[2]) for line in actual if "kill -9" in line]
         wait_until(serve.lines, 30, "clients call")
         for number, pid in enumerate(pids, 1):
             os.kill(pid, signal.SIGKILL)

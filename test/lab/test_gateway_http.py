@@ -1,4 +1,4 @@
-"""MCP servers that have a URL behind erlmcp, and a file of servers that changes: doc/guides/upstream-servers.md."""
+"""HTTP upstreams and reloading of the servers file. See doc/guides/upstream-servers.md."""
 
 import contextlib
 import json
@@ -28,7 +28,7 @@ http {{
 
 @contextlib.contextmanager
 def official(kind):
-    """server-everything at a port of its own."""
+    """Run server-everything with the given transport and yield its port."""
     if not os.path.exists(EVERYTHING):
         raise tap.Skip("server-everything is not installed: tools/node-deps.sh")
     port = free_port()
@@ -37,32 +37,32 @@ def official(kind):
 
 
 def rewrite(lab, **servers):
-    """As editors do it: another file in the same place."""
+    """Replace the servers file by renaming, as editors do."""
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
 
 
-def the_same(url, **entry):
-    """Does server-everything answer through the gateway as to a client that started it?"""
+def compare_with_direct(url, **entry):
+    """Check that server-everything responds identically through the gateway and directly."""
     with Gateway(all={"url": url, "prefix": "", "forwardRoots": True, **entry}).serve("all") as lab:
         compare(lab)
 
 
 def test_official_servers():
-    """server-everything by Streamable HTTP answers as it does to a client that started it"""
+    """server-everything responds identically over Streamable HTTP and directly"""
     with official("streamableHttp") as port:
-        the_same(f"http://127.0.0.1:{port}/mcp", type="http")
+        compare_with_direct(f"http://127.0.0.1:{port}/mcp", type="http")
 
 
 def test_older_servers():
-    """... and by the transport of 2024-11-05, which nobody has to name"""
+    """the 2024-11-05 SSE transport is detected automatically and gives identical responses"""
     with official("sse") as port:
-        the_same(f"http://127.0.0.1:{port}/sse")
+        compare_with_direct(f"http://127.0.0.1:{port}/sse")
 
 
 def test_modern_servers():
-    """servers that know 2026-07-28 alone, or have sessions for nobody, have clients of all versions, who are asked"""
+    """2026-07-28 and stateless upstreams serve old and new clients, including elicitation"""
     if not os.path.exists(NODE):
         raise tap.Skip("the official packages are not installed: tools/node-deps.sh")
     web, both = free_port(), free_port()
@@ -92,7 +92,7 @@ def check_modern_servers(lab, version, servers):
 
 
 def test_tls_through_a_proxy():
-    """a host that only the proxy knows, with a certificate of its own authority, by HTTP/2"""
+    """an HTTP/2 upstream with a private CA is reached through a proxy that resolves its name"""
     with official("streamableHttp") as behind, Proxy() as proxy, Gateway() as lab:
         port = free_port()
         make_certificate(lab.directory, "mcp.example")
@@ -103,7 +103,7 @@ def test_tls_through_a_proxy():
         with running([shutil.which("nginx") or "/usr/sbin/nginx", "-p", lab.directory, "-c", "nginx.conf"], port):
             client = lab.serve("good").talk()
             assert client.call("good_echo", message="hi") == "Echo: hi"
-            wait_until(lambda: lab.log.grep("MCP server other: .*certificate"), 10, "whose name is another one is refused")
+            wait_until(lambda: lab.log.grep("MCP server other: .*certificate"), 10, "a host name mismatch is rejected")
             client.close()
         assert f"mcp.example:{port}" in proxy.names
         with open(os.path.join(lab.directory, "access.log"), encoding="utf-8") as log:
@@ -111,7 +111,7 @@ def test_tls_through_a_proxy():
 
 
 def test_each_client_has_a_session():
-    """two clients never share what a server remembers; a server that begins anew is followed, and its client is told"""
+    """clients do not share upstream sessions, and an upstream restart is handled and reported"""
     port = free_port()
     with Gateway(web={"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}) as lab:
         with Web(port=port) as web:
@@ -120,7 +120,7 @@ def test_each_client_has_a_session():
             assert two.call("remember", word="b") == "b"
             assert one.call("remember", word="c") == "a c"
             two.close()
-            wait_until(lambda: web.times("DELETE") == 1, 10, "the session ends with its client's")
+            wait_until(lambda: web.times("DELETE") == 1, 10, "the upstream session is deleted")
         with Web(port=port) as web:
             assert re.match("d\nNote: the server \"web\" began anew", one.call("remember", word="d"))
             assert one.call("remember", word="e") == "d e"
@@ -128,7 +128,7 @@ def test_each_client_has_a_session():
 
 
 def test_credentials():
-    """headers, a file that changes, tokens that expire: each is shown, and none is told to anybody else"""
+    """static headers, rotated token files and expiring OAuth tokens are sent upstream and never logged"""
     with Web(secret="hush") as fixed, Web(secret="hush") as filed, Web(secret="hush", lasts=2) as issued, Gateway() as lab:
         fixed.tokens.add("token-1")
         filed.tokens.add("token-2")
@@ -145,7 +145,7 @@ def test_credentials():
         assert client.call("fixed_remember", word="a") == "a"
         assert client.call("filed_remember", word="a") == "a"
         assert client.call("issued_remember", word="a") == "a"
-        # The server takes only the next ones.
+        # Rotate the token.
         filed.tokens.clear()
         filed.tokens.add("token-3")
         with open(path + ".new", "w", encoding="utf-8") as file:
@@ -154,14 +154,14 @@ def test_credentials():
         wait_until(lambda: client.call("filed_remember", word="b") == "a b", 10, "the file is read again")
         wait_until(lambda: issued.times("token") > 2, 20, "a token is renewed before it expires")
         assert client.call("issued_remember", word="b") == "a b"
-        wait_until(lambda: lab.log.grep("MCP server wrong: .*no token: HTTP 401: invalid_client"), 10, "why there is none")
-        wait_until(lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"), 10, "why it is refused")
+        wait_until(lambda: lab.log.grep("MCP server wrong: .*no token: HTTP 401: invalid_client"), 10, "the token error is logged")
+        wait_until(lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"), 10, "the rejection is logged")
         assert not re.search("hush|token-[0-9]", lab.log.text())
         client.close()
 
 
-def test_a_bad_server_hurts_only_itself():
-    """servers that refuse, hang, talk nonsense or without end, break off or are not there: each says what it is, others work on"""
+def test_upstream_failures_are_isolated():
+    """HTTP errors, timeouts, invalid responses and connection failures are reported and affect no other upstream"""
     kinds = {"refused": "HTTP 500. Outcome unknown", "silent": "no answer within 2 s. Outcome unknown",
              "garbage": "what it answers is no message of MCP", "broken": "its answer broke off", "endless": "no answer within 2 s"}
     with contextlib.ExitStack() as stack, Gateway() as lab:
@@ -170,16 +170,16 @@ def test_a_bad_server_hurts_only_itself():
         rewrite(lab, good={"url": good.url}, gone={"url": f"http://127.0.0.1:{free_port()}/mcp"},
                 **{name: {"url": web.url, **({"timeout": 2} if "2 s" in kinds[name] else {})} for name, web in webs.items()})
         client = lab.serve("good", *kinds).talk()
-        for name, why in kinds.items():
+        for name, reason in kinds.items():
             text = client.call(f"{name}_remember", word="a")
-            assert text.startswith(f"{name}: {why}"), text
+            assert text.startswith(f"{name}: {reason}"), text
         assert client.call("good_remember", word="a") == "a"
-        wait_until(lambda: lab.log.grep("MCP server gone: .*connect"), 10, "who is not there")
+        wait_until(lambda: lab.log.grep("MCP server gone: .*connect"), 10, "the connection error is logged")
         client.close()
 
 
-def test_a_changed_file_is_taken():
-    """servers that did not change keep their sessions; others come, go and begin anew; a bad file changes nothing"""
+def test_servers_file_is_reloaded():
+    """a reload adds, removes and restarts upstreams, keeps unchanged ones, and ignores an invalid file"""
     stays, goes, changes = python("good", prefix=""), python("good"), python("good", prefix="x_")
     with Gateway(stays=stays, goes=goes, changes=changes).serve("stays", "goes", "changes") as lab, Web() as web:
         client = lab.talk()
@@ -188,16 +188,16 @@ def test_a_changed_file_is_taken():
         before = set(processes(SERVER, lab))
         with open(lab.file, "w", encoding="utf-8") as file:
             file.write('{"mcpServers": {"stays": {"headers": "hush" "hush"}}}')
-        wait_until(lambda: lab.log.grep("file .*, line 1: .*All servers stay as they are"), 10, "the bad file is told")
+        wait_until(lambda: lab.log.grep("file .*, line 1: .*All servers stay as they are"), 10, "the syntax error is logged")
         assert client.call("goes_remember", word="b") == "a b"
         rewrite(lab, new={"url": web.url}, stays=stays, changes={**changes, "timeout": 100})
         client.notified("tools/list_changed")
-        wait_until(lambda: lab.log.grep("MCP server new: 2 tools"), 10, "the new one is up")
+        wait_until(lambda: lab.log.grep("MCP server new: 2 tools"), 10, "the new upstream is up")
         assert client.call("remember", word="c") == "a c"
         assert client.call("new_remember", word="a") == "a"
         assert "began anew" in client.call("x_remember", word="c")
         assert client.call("goes_remember", word="c") == "Unknown tool"
-        wait_until(lambda: len(before & set(processes(SERVER, lab))) == 1, 10, "who is gone has no process")
+        wait_until(lambda: len(before & set(processes(SERVER, lab))) == 1, 10, "the obsolete processes have exited")
         assert "hush" not in lab.log.text() and len(lab.log.grep("All servers stay as they are")) == 1
         client.close()
 

@@ -1,4 +1,4 @@
-"""MCP servers that remember something, on three nodes: one process for each client, wherever that calls."""
+"""Stateful upstreams on three nodes: each client has one instance, regardless of its entry node."""
 
 import http.client
 import json
@@ -19,17 +19,17 @@ HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text
 
 
 class Wanderer:
-    """One client whose requests go to any node, as behind a balancer that does not know sessions."""
+    """A client that can send each request to any node, like a load balancer without session affinity."""
 
     def __init__(self, lab, version="2025-11-25"):
         self.hosts = [lab.fabric.address(node.host) for node in lab.nodes]
         self.headers = {**HEADERS, "Mcp-Protocol-Version": version}
         self.number = 0
-        self.said = []
-        answer = self.send(0, {"id": 0, "method": "initialize", "params": {
+        self.received = []
+        response = self.send(0, {"id": 0, "method": "initialize", "params": {
             "protocolVersion": version, "capabilities": ABLE, "clientInfo": {"name": "wanderer", "version": "1"}}})
-        self.headers["Mcp-Session-Id"] = answer.getheader("Mcp-Session-Id")
-        answer.read()
+        self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+        response.read()
 
     def post(self, node, message):
         connection = http.client.HTTPConnection(self.hosts[node], PORT, timeout=30)
@@ -43,20 +43,20 @@ class Wanderer:
         self.number += 1
         return self.send(node, {"id": self.number, "method": method, "params": params})
 
-    def listen(self, node, answer):
-        """The end of a request; questions are answered at the next node."""
-        if "event-stream" not in answer.getheader("Content-Type"):
-            return json.loads(answer.read())
-        for line in answer:
+    def listen(self, node, response):
+        """Read the final response to a request. Input requests are answered through the next node."""
+        if "event-stream" not in response.getheader("Content-Type"):
+            return json.loads(response.read())
+        for line in response:
             name, _, value = line.decode().rstrip("\n").partition(": ")
             message = json.loads(value) if name == "data" and value else {}
-            self.said.append(message)
+            self.received.append(message)
             if "id" in message and "method" in message:
                 result = {"roots": []} if message["method"] == "roots/list" else {"action": "accept", "content": {"name": "Ada"}}
                 self.send((node + 1) % 3, {"id": message["id"], "result": result}).read()
             elif "id" in message:
                 return message
-        raise AssertionError(f"no answer: {self.said}")
+        raise AssertionError(f"no response: {self.received}")
 
     def is_ready(self, node):
         try:
@@ -67,24 +67,24 @@ class Wanderer:
             return False
 
     def stream(self, node):
-        """What the session hears beside its calls."""
+        """Open the session's standalone SSE stream."""
         connection = http.client.HTTPConnection(self.hosts[node], PORT, timeout=30)
         connection.request("GET", "/mcp", headers=self.headers)
         return connection.getresponse()
 
-    def told_by(self, pid):
-        """Did this process tell its progress?"""
-        return any(message.get("params", {}).get("message") == str(pid) for message in self.said)
+    def has_progress_from(self, pid):
+        """Return whether this process has sent a progress notification."""
+        return any(message.get("params", {}).get("message") == str(pid) for message in self.received)
 
     def tools(self, node):
-        answer = self.listen(node, self.request(node, "tools/list"))
-        return [tool["name"] for tool in answer["result"]["tools"]]
+        response = self.listen(node, self.request(node, "tools/list"))
+        return [tool["name"] for tool in response["result"]["tools"]]
 
     def texts(self, node, name, **arguments):
-        """What a tool says, part by part."""
-        answer = self.request(node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7})
-        answer = self.listen(node, answer)
-        return [part["text"] for part in answer["result"]["content"]] if "result" in answer else [answer["error"]["message"]]
+        """Call a tool and return its text parts or its error message."""
+        response = self.request(node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7})
+        response = self.listen(node, response)
+        return [part["text"] for part in response["result"]["content"]] if "result" in response else [response["error"]["message"]]
 
 
 def parent(pid):
@@ -92,8 +92,8 @@ def parent(pid):
         return int(stat.read().split()[3])
 
 
-def test_a_client_has_one_process_wherever_it_calls():
-    """calls at all nodes find the same memory; progress, messages and questions come from another node, answers go there"""
+def test_all_nodes_route_to_one_instance():
+    """calls at any node reach the same instance, and progress and elicitation are relayed between nodes"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         one, two = Wanderer(lab), Wanderer(lab, "2025-06-18")
         assert one.texts(0, "remember", word="a") == ["a"]
@@ -102,27 +102,27 @@ def test_a_client_has_one_process_wherever_it_calls():
             assert one.texts(node, "remember", word=words[-1]) == [words]
         for client in (one, two):
             for node in range(3):
-                client.said.clear()
+                client.received.clear()
                 assert client.texts(node, "slow") == ["done"]
-                progress = [message["params"]["progress"] for message in client.said if "progress" in message.get("params", {})]
+                progress = [message["params"]["progress"] for message in client.received if "progress" in message.get("params", {})]
                 assert progress == sorted(progress) and progress[-1:] == [3], (node, progress)
                 assert client.texts(node, "greet") == ["Hello, Ada"]
         assert two.texts(2, "remember", word="y") == ["x y"]
 
 
-def test_who_hung_up_is_asked_elsewhere():
-    """a client drops a call without a word, and calls again: he hears the question there"""
+def test_elicitation_avoids_disconnected_call():
+    """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:
         client = Wanderer(lab)
         dropped = client.request(0, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1})
-        assert any(b"progress" in line for line in dropped)  # it has a record, and goes on without him
+        assert any(b"progress" in line for line in dropped)  # the call is journaled and survives the disconnect
         dropped.close()
         assert client.texts(0, "greet") == ["Hello, Ada"]
 
 
 @steady
-def test_a_read_runs_beside_its_confirmation():
-    """a call that only reads begins before a majority has answered, once, and nothing of it leaves until then; others wait"""
+def test_read_overlaps_confirmation_round():
+    """a read-only call starts before quorum confirmation but its output is withheld, while a mutating call waits"""
     with Gateway(3) as lab:
         calls = Log(os.path.join(lab.directory, "calls"))
         with open(lab.file, "w", encoding="utf-8") as file:
@@ -152,24 +152,24 @@ def test_a_read_runs_beside_its_confirmation():
             assert client.listen(0, look.getresponse())["result"]["content"][0]["text"] == "done"
             assert client.listen(0, ask.getresponse())["result"]["content"][0]["text"] == "Hello, Ada"
             assert client.listen(0, write.getresponse())["result"]["content"][0]["text"] == "a b"
-            assert [one["params"]["level"] for one in client.said if one.get("method") == "notifications/message"] == ["error"]
+            assert [one["params"]["level"] for one in client.received if one.get("method") == "notifications/message"] == ["error"]
             assert calls.grep(".", since=mark) == ["look", "greet", "remember"]
 
 
-def test_its_disk_is_frozen():
-    """the node with the memory is heard, but its disk takes nothing: it refuses with that reason, and another one takes over"""
+def test_owner_with_frozen_disk():
+    """a reachable owner with a frozen disk rejects requests, and its instance fails over"""
     disks = FrozenDisks(mode="loopback")
     disks.settings["ERLMCP_MCP_CONFIG"] = os.path.join(disks.directory, "servers.json")
     with open(disks.settings["ERLMCP_MCP_CONFIG"], "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
     with disks as lab:
-        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are there")
+        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tools") for node in lab.nodes), 30, "the tools are listed")
         client, frozen = Wanderer(lab), lab.follower()
         there, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
         assert client.texts(there, "remember", word="a") == ["a"]
         lab.stick(frozen)
 
-        def refuses():  # once it has been sent as much as it may keep in memory
+        def refuses():  # true once the node's in-memory backlog is full
             lab.pour()
             return "this node's disk takes nothing" in str(lab.get(frozen))
         wait_until(refuses, 60, f"{frozen} refuses")
@@ -181,8 +181,8 @@ def test_its_disk_is_frozen():
         assert client.texts(there, "remember", word="c") == ["b c"]
 
 
-def test_its_state_changes_in_the_file():
-    """from each `state` to each other one while clients have their servers: sessions go on, and their end harms nobody"""
+def test_reload_changes_state_setting():
+    """sessions continue and close cleanly across reloads between the `state` values"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         stays = Wanderer(lab)
         for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
@@ -191,7 +191,7 @@ def test_its_state_changes_in_the_file():
             with open(lab.file, "w", encoding="utf-8") as file:
                 json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
             wait_until(lambda number=number: all(len(node.log.grep("its state changed")) == number for node in lab.nodes),
-                       30, f"all nodes take {state}")
+                       30, f"all nodes apply state {state}")
             assert stays.texts(0, "remember", word="b")[0] == "b"
             connection = http.client.HTTPConnection(goes.hosts[0], PORT, timeout=30)
             connection.request("DELETE", "/mcp", headers=goes.headers)
@@ -201,8 +201,8 @@ def test_its_state_changes_in_the_file():
         assert [node.stop() for node in lab.nodes] == [0, 0, 0]
 
 
-def test_its_node_is_lost():
-    """the node with the memory is killed: the next call begins anew elsewhere and says so, once; then there is one process again"""
+def test_owner_failure():
+    """after its owner is killed, an instance restarts on one other node and the restart is reported once"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         client = Wanderer(lab)
         assert client.texts(0, "remember", word="a") == ["a"]
@@ -217,22 +217,22 @@ def test_its_node_is_lost():
 
 
 def test_subscriptions_outlive_the_node():
-    """a client that wants to hear of a resource does so after its server began anew at another node, on a stream at a third"""
+    """a resource subscription survives failover and is delivered on a stream at a third node"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         client = Wanderer(lab)
         client.listen(1, client.request(1, "resources/subscribe", uri="words://good"))
         assert client.texts(0, "slow") == ["done"]
         owner = next(node for node in lab.nodes for pid in processes("mcp_server.py", lab)
-                     if parent(pid) == node.pid() and client.told_by(pid))
+                     if parent(pid) == node.pid() and client.has_progress_from(pid))
         owner.kill9()
-        left = [number for number, node in enumerate(lab.nodes) if node is not owner]
-        with client.stream(left[0]) as stream:
-            assert client.texts(left[1], "slow")[0] == "done"
+        survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
+        with client.stream(survivors[0]) as stream:
+            assert client.texts(survivors[1], "slow")[0] == "done"
             assert any(b"resources/updated" in line for line in stream)
 
 
-def test_one_in_the_whole_cluster():
-    """state "cluster": one process for all clients and nodes, whose tools all nodes list; its node dies, and another begins it"""
+def test_cluster_singleton():
+    """state "cluster" runs one process for all clients and nodes, which fails over when its owner is killed"""
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         one, two = Wanderer(lab), Wanderer(lab)
         for node in range(3):
@@ -243,10 +243,10 @@ def test_one_in_the_whole_cluster():
         process, = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(process))
         owner.kill9()
-        wait_until(lambda: len(processes("mcp_server.py", lab)) == 1, 20, "another node has it")
-        left = [number for number, node in enumerate(lab.nodes) if node is not owner]
-        assert one.texts(left[0], "remember", word="d") == ["d"]
-        assert two.texts(left[1], "remember", word="e") == ["d e"]
+        wait_until(lambda: len(processes("mcp_server.py", lab)) == 1, 20, "another node runs the upstream")
+        survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
+        assert one.texts(survivors[0], "remember", word="d") == ["d"]
+        assert two.texts(survivors[1], "remember", word="e") == ["d e"]
         owner.start()
         for number, node in enumerate(lab.nodes):
             lab.wait_serving()
@@ -256,32 +256,32 @@ def test_one_in_the_whole_cluster():
             assert "remember" in one.tools(number)
 
 
-def test_it_is_never_there_twice():
-    """its node stands still: the process is ended before another node begins one, and the first node takes no part when it goes on"""
+def test_singleton_never_runs_twice():
+    """a stalled owner's process is stopped before its replacement starts, and is not restarted when the owner resumes"""
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         client = Wanderer(lab)
         for node in range(3):
             wait_until(lambda node=node: "remember" in client.tools(node), 20, f"node {node} lists the tools")
         first, = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(first))
-        left = [number for number, node in enumerate(lab.nodes) if node is not owner]
-        assert client.texts(left[0], "remember", word="a") == ["a"]
+        survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
+        assert client.texts(survivors[0], "remember", word="a") == ["a"]
         seen = []
 
         def another():
             seen.append(processes("mcp_server.py", lab))
             return seen[-1] and seen[-1] != [first]
         os.kill(owner.pid(), signal.SIGSTOP)
-        wait_until(another, 20, "another node has it")
-        assert client.texts(left[1], "remember", word="b") == ["b"]
+        wait_until(another, 20, "another node runs the upstream")
+        assert client.texts(survivors[1], "remember", word="b") == ["b"]
         os.kill(owner.pid(), signal.SIGCONT)
         lab.wait_serving()
         assert client.texts(lab.nodes.index(owner), "remember", word="c") == ["b c"]
         assert all(len(pids) <= 1 for pids in seen + [processes("mcp_server.py", lab)]), seen
 
 
-def test_a_conforming_server_stays_one():
-    """a server of the official SDK that conforms does so through the gateway, each request at another node"""
+def test_gateway_preserves_conformance():
+    """a conforming upstream passes the conformance suite with requests spread across the nodes"""
     server = {"command": NODE, "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"], "prefix": ""}
     if not os.path.exists(NODE):
         raise tap.Skip("the official SDK is not installed: tools/node-deps.sh")
@@ -290,33 +290,33 @@ def test_a_conforming_server_stays_one():
 
 
 class Apart(Gateway):
-    """Nodes that operators reach as in production."""
+    """A gateway cluster with one host per node, so that admin commands work as in production."""
 
     mode = "bridge"
 
 
-def test_operators_see_how_servers_are():
-    """`erlmcp-admin upstreams` tells of every node what works, and why something does not; so do metrics"""
-    bad, gone = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
-    with Apart(3, good=python("good"), bad=bad, gone=gone).serve("good") as lab:
-        told = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 else None)(
-            lab.nodes[0].run("erlmcp-admin", "upstreams")), 20, "all have tried")
-        assert told.returncode == 1
-        assert told.stdout.count(" up ") == 3 and "good 1: 5 tools" in told.stdout, told.stdout
-        assert "exited 7 after" in told.stdout and "why" in told.stdout, told.stdout
-        assert told.stdout.count("no-such-program: this node has no such program in its PATH") == 3, told.stdout
+def test_upstream_status_is_reported():
+    """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
+    bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
+    with Apart(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
+        result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 else None)(
+            lab.nodes[0].run("erlmcp-admin", "upstreams")), 20, "all nodes report the failures")
+        assert result.returncode == 1
+        assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout
+        assert "exited 7 after" in result.stdout and "why" in result.stdout, result.stdout
+        assert result.stdout.count("no-such-program: this node has no such program in its PATH") == 3, result.stdout
         wait_until(lambda: "ALARM MCP server fails: " in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout, 30,
-                   "an alarm leads there")
+                   "the alarm is raised")
         metrics = lab.nodes[1].run("erlmcp-admin", "metrics", "upstream").stdout
         assert 'erlmcp_upstream_up{server="good"} 1' in metrics and 'erlmcp_upstream_up{server="bad"} 0' in metrics, metrics
 
 
-def test_versions_that_differ_are_told():
-    """a server that is not the same at all nodes, as `npx -y` may bring it about: in the log and by `erlmcp-admin upstreams`"""
+def test_version_mismatch_is_reported():
+    """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
     with Apart(3, updates=python("updates")).serve("updates") as lab:
         wait_until(lambda: any(node.log.grep("MCP server updates: its versions differ, [0-9]+ and [0-9]+") for node in lab.nodes), 20,
-                   "a log tells it")
-        wait_until(lambda: "not the same at all nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "so does the command")
+                   "the mismatch is logged")
+        wait_until(lambda: "not the same at all nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 20, "the command reports the mismatch")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,4 @@
-"""What the operators' commands tell about real nodes: explain, whatif, timeline and
-doctor."""
+"""The diagnostic commands explain, whatif, timeline and doctor, run against real nodes."""
 
 import json
 import os
@@ -11,14 +10,14 @@ TURN_US = 50000  # src/cmd/admin/timeline/incident.h: INCIDENT_TURN_US
 from lab import Lab, boottime, wait_until
 
 WIDTH = 80
-# A pause of a busy machine is no partition; a countdown does not end while it is looked at.
+# Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
 PATIENT = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
            "ERLMCP_MEMBER_SILENCE_MS": "2000", "SHUTDOWN_DELAY": "300"}
-ERROR_MAX_US = 10000  # of a clock: less than what a leader takes off its lease
+ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
 
 
 def admin(node, *arguments, code=0):
-    """Output of erlmcp-admin there; its exit code must be this one."""
+    """Run erlmcp-admin on the node, check the exit code and line width, and return the output."""
     done = node.run("erlmcp-admin", *arguments)
     assert done.returncode == code, (arguments, done.returncode, done.stdout, done.stderr)
     for line in done.stdout.splitlines():
@@ -26,24 +25,24 @@ def admin(node, *arguments, code=0):
     return done.stdout
 
 
-def answer(node, *arguments):
-    """The same as JSON."""
+def admin_json(node, *arguments):
+    """Run erlmcp-admin with --json and return the parsed output."""
     return json.loads(admin(node, *arguments, "--json"))
 
 
-def leader_that_explains(lab):
-    """The leader of a whole cluster, and what it explains."""
+def wait_healthy_leader(lab):
+    """Wait for a healthy cluster and return its leader and the leader's `explain` report."""
     def explains():
         leader = lab.leader()
-        told = answer(leader, "explain")
-        near = all(clock["error_us"] < 100000 for clock in told["clock"]["others"])
-        whole = told["rule"]["word"] == "all_here" and told["role"] == "leader"
-        return whole and near and told["lease_left_ms"] > 0 and (leader, told)
-    return lab.wait_until(explains, 60, "a leader has all members in sight")
+        report = admin_json(leader, "explain")
+        near = all(clock["error_us"] < 100000 for clock in report["clock"]["others"])
+        healthy = report["rule"]["word"] == "all_here" and report["role"] == "leader"
+        return healthy and near and report["lease_left_ms"] > 0 and (leader, report)
+    return lab.wait_until(explains, 60, "the leader reaches all members")
 
 
-def states(told):
-    return {node["name"]: node["state"] for node in told["nodes"]}
+def states(report):
+    return {node["name"]: node["state"] for node in report["nodes"]}
 
 
 def test_explain_a_fence():
@@ -51,102 +50,102 @@ def test_explain_a_fence():
     with Lab(3, **PATIENT) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
-        leader, told = leader_that_explains(lab)
-        assert told["counted"] == 3 and len(told["clock"]["others"]) == 2, told
-        for clock in told["clock"]["others"]:
-            # All hosts of the lab have one clock: the truth is zero.
+        leader, report = wait_healthy_leader(lab)
+        assert report["counted"] == 3 and len(report["clock"]["others"]) == 2, report
+        for clock in report["clock"]["others"]:
+            # All lab hosts share a clock, so the true offset is zero.
             assert abs(clock["offset_us"]) <= clock["error_us"] < 100000, clock
-        assert told["disk"]["free_bytes"] > 0 and not told["disk"]["full"], told
+        assert report["disk"]["free_bytes"] > 0 and not report["disk"]["full"], report
         lab.isolate(leader)
-        lab.wait_until(lambda: answer(leader, "explain")["rule"]["word"] == "minority", 60,
+        lab.wait_until(lambda: admin_json(leader, "explain")["rule"]["word"] == "minority", 60,
                        f"{leader} knows that it is a minority")
-        told = answer(leader, "explain")
-        assert told["state"] == "fenced" and told["counted"] == 1 and told["needed"] == 2, told
-        assert told["lease_left_ms"] < 0 and told["countdown_left_ms"] > 0, told
-        assert told["decision"]["state"] == "fenced", told
-        assert told["decision"]["from"] in ("degraded", "serving"), told
-        assert True in [vote["in_sight"] for vote in told["decision"]["votes"]], told
+        report = admin_json(leader, "explain")
+        assert report["state"] == "fenced" and report["counted"] == 1 and report["needed"] == 2, report
+        assert report["lease_left_ms"] < 0 and report["countdown_left_ms"] > 0, report
+        assert report["decision"]["state"] == "fenced", report
+        assert report["decision"]["from"] in ("degraded", "serving"), report
+        assert True in [vote["in_sight"] for vote in report["decision"]["votes"]], report
         text = admin(leader, "explain")
         assert "RB-008, Step 1: Verify Partition Status" in text, text
-        # Another node is asked over the distribution; one that is cut off is not there.
+        # Remote nodes are queried over Erlang distribution, which fails for an isolated node.
         other, third = lab.others(leader)
         lab.wait_serving(other, third, timeout=60)
-        assert answer(other, "explain", third.name)["node"] == third.name
-        assert answer(other, "explain", third.name.split("@")[1])["node"] == third.name
+        assert admin_json(other, "explain", third.name)["node"] == third.name
+        assert admin_json(other, "explain", third.name.split("@")[1])["node"] == third.name
         admin(other, "explain", leader.name, code=2)
         lab.wait_until(lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."), 60,
-                       f"{other} misses {leader}")
+                       f"{other} reports {leader} as unreachable")
 
 
-def test_whatif_foretells():
-    """whatif foretells who leads, serves and is fenced, and the cut proves it right"""
+def test_whatif_predicts_partitions():
+    """whatif correctly predicts the leader and the node states after a partition"""
     with Lab(3, **PATIENT) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
-        leader, _ = leader_that_explains(lab)
-        told = answer(leader, "whatif", f"{leader.name}|*")
-        assert told["survives"] and told["live"], told
-        foretold = states(told)
-        assert foretold[leader.name] == "fenced", told
-        assert sorted(foretold.values()) == ["degraded", "degraded", "fenced"], told
+        leader, _ = wait_healthy_leader(lab)
+        report = admin_json(leader, "whatif", f"{leader.name}|*")
+        assert report["survives"] and report["live"], report
+        predicted = states(report)
+        assert predicted[leader.name] == "fenced", report
+        assert sorted(predicted.values()) == ["degraded", "degraded", "fenced"], report
         lab.isolate(leader)
         for node in lab.nodes:
-            lab.wait_until(lambda node=node: node.state() == foretold[node.name], 60,
-                           f"{node} is {foretold[node.name]}")
-        # Who is not heard is not known to be dead, nor to be up.
+            lab.wait_until(lambda node=node: node.state() == predicted[node.name], 60,
+                           f"{node} is {predicted[node.name]}")
+        # An unreachable node may be either dead or running.
         other, third = lab.others(leader)
         wanted = {leader.name: "away", other.name: "fenced", third.name: "dead"}
-        lab.wait_until(lambda: states(answer(other, "whatif", f"-{third.name}")) == wanted, 60, f"{leader} is away")
+        lab.wait_until(lambda: states(admin_json(other, "whatif", f"-{third.name}")) == wanted, 60, f"{leader} is unreachable")
         lab.wait_until(lambda: "too few in sight to know" in admin(leader, "whatif", f"-{leader.name}"), 60,
-                       f"{leader} says that it guesses")
+                       f"{leader} reports that its prediction is uncertain")
         lab.heal()
         lab.wait_all_see_all(timeout=60)
 
-        # One way from the leader to one follower: leadership moves to the third node.
-        leader, _ = leader_that_explains(lab)
-        deaf, third = lab.others(leader)
-        told = answer(third, "whatif", f"{leader.name}>{deaf.name}")
-        assert told["leader"] == third.name, told
-        assert "fenced" not in states(told).values(), told
-        lab.cut_oneway(leader, deaf)
+        # Dropping traffic from the leader to one follower moves leadership to the third node.
+        leader, _ = wait_healthy_leader(lab)
+        follower, third = lab.others(leader)
+        report = admin_json(third, "whatif", f"{leader.name}>{follower.name}")
+        assert report["leader"] == third.name, report
+        assert "fenced" not in states(report).values(), report
+        lab.cut_oneway(leader, follower)
         lab.wait_until(lambda: third.status().get("leader") == third.name, 60,
-                       f"{third} leads, as foretold")
+                       f"{third} is leader, as predicted")
         lab.wait_serving(timeout=60)
         lab.heal()
         lab.wait_all_see_all(timeout=60)
 
-        assert not answer(third, "whatif", f"-{deaf.name},-{leader.name}")["survives"]
-        assert "two voters" in admin(third, "whatif", f"-{deaf.name}")
+        assert not admin_json(third, "whatif", f"-{follower.name},-{leader.name}")["survives"]
+        assert "two voters" in admin(third, "whatif", f"-{follower.name}")
         done = third.run("erlmcp-admin", "whatif", "nobody|*")
         assert done.returncode == 64 and third.name in done.stderr, done.stderr
 
 
 def test_whatif_of_a_node_that_is_down():
-    """whatif plays with the files' settings when the node does not run"""
+    """whatif uses the configured settings when the node is not running"""
     with Lab(3) as lab:
         first, second, third = lab.nodes
-        told = answer(first, "whatif", f"{first.name},{second.name}|{third.name}")
-        assert not told["live"] and told["survives"], told
-        assert states(told)[third.name] == "fenced", told
+        report = admin_json(first, "whatif", f"{first.name},{second.name}|{third.name}")
+        assert not report["live"] and report["survives"], report
+        assert states(report)[third.name] == "fenced", report
 
 
-def places(told, event, **fields):
-    """Where such events stand in a story."""
-    return [i for i, e in enumerate(told["events"]) if e["event"] == event
+def event_indexes(report, event, **fields):
+    """Return the indexes of the matching events in a timeline."""
+    return [i for i, e in enumerate(report["events"]) if e["event"] == event
             and all(e["record"].get(key) == value for key, value in fields.items())]
 
 
-def check_causes(told):
-    """Nothing comes before what caused it, as far as the recorders tell."""
-    events = told["events"]
+def check_causes(report):
+    """Check that the timeline is in causal order."""
+    events = report["events"]
     own = {}
     for i, e in enumerate(events):
         record = e["record"]
         if e["event"] == "leader" and record.get("peer") == e["node"]:
             own[record["peer"], record["term"]] = i
-            votes = [j for j in places(told, "vote", peer=e["node"], term=record["term"])
+            votes = [j for j in event_indexes(report, "vote", peer=e["node"], term=record["term"])
                      if j < i and events[j]["node"] != e["node"]]
-            assert votes, (f"nobody voted before {e}", told["nodes"], places(told, "vote"), i)
+            assert votes, (f"nobody voted before {e}", report["nodes"], event_indexes(report, "vote"), i)
     for i, e in enumerate(events):
         record = e["record"]
         if e["event"] == "leader" and record.get("peer"):
@@ -159,96 +158,96 @@ def check_causes(told):
         assert boots == sorted(boots), f"{name}'s events are out of their order"
 
 
-def takeover(told, term):
-    """The one of this term."""
-    return next(one for one in told["takeovers"] if one["term"] == term)
+def takeover(report, term):
+    """Return the leadership change of this term."""
+    return next(one for one in report["takeovers"] if one["term"] == term)
 
 
-def told_by_all(node, *arguments):
-    """The timeline to which every node contributes, its clock well known."""
-    def told():
-        story = answer(node, "timeline", *arguments)
-        near = all(e["error_us"] < ERROR_MAX_US for e in story["events"])
-        return near and all(one["source"] == "live" for one in story["nodes"]) and story
-    return wait_until(told, 60, f"all nodes answer {node}")
+def wait_complete_timeline(node, *arguments):
+    """Wait for a timeline that includes every node, with small clock errors."""
+    def report():
+        timeline = admin_json(node, "timeline", *arguments)
+        near = all(e["error_us"] < ERROR_MAX_US for e in timeline["events"])
+        return near and all(one["source"] == "live" for one in timeline["nodes"]) and timeline
+    return wait_until(report, 60, f"all nodes answer {node}")
 
 
 def test_timeline_of_a_partition():
-    """the timeline of a cut shows the minority's fence before the take-over, at any node"""
+    """the timeline of a partition shows that the old leader was fenced before the new one was elected"""
     with Lab(3, **PATIENT) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
-        leader, _ = leader_that_explains(lab)
+        leader, _ = wait_healthy_leader(lab)
         cut_us = boottime() * 1e6
         lab.isolate(leader)
         lab.wait_until(lambda: leader.state() == "fenced", 60, f"{leader} is fenced")
         others = lab.others(leader)
         lab.wait_serving(*others, timeout=60)
-        # During the cut each side tells its own part, and who did not answer.
-        alone = answer(leader, "timeline")
+        # During the partition, a node reports its own events and lists the unreachable peers.
+        alone = admin_json(leader, "timeline")
         assert {e["node"] for e in alone["events"]} == {leader.name}, alone
         assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
         lab.heal()
         lab.wait_all_see_all(timeout=60)
-        told = told_by_all(others[0], "--since", "10m")
-        check_causes(told)
-        # The hosts of the lab share a clock: what was measured must agree with it. Only an effect that was noted
-        # before its cause, at the end of a busy turn, is told later: exactly with the cause, of another node.
-        for e in told["events"]:
+        report = wait_complete_timeline(others[0], "--since", "10m")
+        check_causes(report)
+        # The hosts share a clock, so the estimated times must match it. The exception is an effect recorded before
+        # its cause, which another node recorded late in a busy loop iteration: it is moved to the time of the cause.
+        for e in report["events"]:
             moved_us = e["at_us"] - e["record"]["boot_us"]
             if abs(moved_us) > e["error_us"] + 1000:
                 assert 0 < moved_us <= e["error_us"] + TURN_US, e
-                assert any(c["at_us"] == e["at_us"] and c["node"] != e["node"] for c in told["events"]), e
+                assert any(c["at_us"] == e["at_us"] and c["node"] != e["node"] for c in report["events"]), e
             assert e["error_us"] >= 0, e
-        since = [e["record"]["boot_us"] >= cut_us for e in told["events"]]
-        fence = [i for i in places(told, "state", to="fenced")
-                 if since[i] and told["events"][i]["node"] == leader.name]
-        taken = [i for i in places(told, "leader") if since[i] and
-                 told["events"][i]["record"].get("peer") == told["events"][i]["node"] != leader.name]
+        since = [e["record"]["boot_us"] >= cut_us for e in report["events"]]
+        fence = [i for i in event_indexes(report, "state", to="fenced")
+                 if since[i] and report["events"][i]["node"] == leader.name]
+        taken = [i for i in event_indexes(report, "leader") if since[i] and
+                 report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name]
         assert fence and taken and fence[0] < taken[0], (fence, taken)
-        over = takeover(told, told["events"][taken[0]]["record"]["term"])
-        assert over["before"] == leader.name and over["fence_margin_us"] > over["error_us"], over
+        transition = takeover(report, report["events"][taken[0]]["record"]["term"])
+        assert transition["before"] == leader.name and transition["fence_margin_us"] > transition["error_us"], transition
         assert re.search(r"which was fenced [0-9.]+ ms \(\+-[0-9.]+\) before",
                          admin(others[0], "timeline", "--all"))
         summary = " ".join(admin(others[0], "timeline").split())
         assert re.search(rf"{leader.name} was cut off; \S+ led [0-9.]+ m?s later;.* nothing lost", summary), summary
         assert "LEADS" not in summary and f"[1] {lab.nodes[0].name}" in summary, summary
 
-        # A restart forgets nothing, and stopped nodes' files tell the same story.
+        # Events survive a restart, and the files of stopped nodes give the same timeline.
         others[1].restart()
         lab.wait_all_see_all(timeout=60)
-        again = told_by_all(others[1])
+        again = wait_complete_timeline(others[1])
         check_causes(again)
-        assert takeover(again, over["term"])["before"] == leader.name
-        assert len(places(again, "start")) == 4, places(again, "start")
+        assert takeover(again, transition["term"])["before"] == leader.name
+        assert len(event_indexes(again, "start")) == 4, event_indexes(again, "start")
         for node in lab.nodes:
             node.stop(timeout=60)
-        offline = answer(leader, "timeline", *[node.data for node in lab.nodes])
+        offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
         check_causes(offline)
         assert len(offline["events"]) >= len(again["events"])
-        same = takeover(offline, over["term"])
-        assert abs(same["fence_margin_us"] - over["fence_margin_us"]) <= \
-            same["error_us"] + over["error_us"], (same, over)
-        one = answer(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
+        same = takeover(offline, transition["term"])
+        assert abs(same["fence_margin_us"] - transition["fence_margin_us"]) <= \
+            same["error_us"] + transition["error_us"], (same, transition)
+        one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
         assert {e["node"] for e in one["events"]} == {others[0].name}, one
-        assert {one["name"]: one["source"] for one in answer(leader, "timeline")["nodes"]}[leader.name] == "file"
+        assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
         last = admin(leader, "explain", code=2)
         assert "SIGTERM" in last and "before it stopped" in last, last
 
-        # The page; test_page.py looks at it.
+        # Check the data of the HTML page. test_page.py covers rendering.
         page = os.path.join(lab.directory, "story.html")
         admin(leader, "timeline", "--html", page, *[node.data for node in lab.nodes])
         with open(page, encoding="utf-8") as file:
             html = file.read()
-        story = json.loads(re.search(r'id="data">(.*?)</script>', html, re.DOTALL).group(1))
-        shown = [(e["at_us"], e["node"]) for e in story["events"] if e["event"] != "seen"]
+        timeline = json.loads(re.search(r'id="data">(.*?)</script>', html, re.DOTALL).group(1))
+        shown = [(e["at_us"], e["node"]) for e in timeline["events"] if e["event"] != "seen"]
         assert shown == [(e["at_us"], e["node"]) for e in offline["events"]]
-        assert {e["record"]["to"] for e in story["events"] if e["event"] == "seen"} >= {"serving", "degraded"}
-        assert "default-src 'none'" in html and "SELF-CONTAINED" not in html, "the page needs nothing else"
+        assert {e["record"]["to"] for e in timeline["events"] if e["event"] == "seen"} >= {"serving", "degraded"}
+        assert "default-src 'none'" in html and "SELF-CONTAINED" not in html, "the page is not self-contained"
 
 
-def test_timeline_words():
-    """timeline refuses times and nodes that make no sense, and says which would"""
+def test_timeline_arguments():
+    """timeline rejects invalid times and node names, and suggests valid ones"""
     with Lab(1) as lab:
         node = lab.nodes[0]
         done = node.run("erlmcp-admin", "timeline", "--since", "yesterday")
@@ -259,26 +258,26 @@ def test_timeline_words():
         lab.wait_serving()
         done = node.run("erlmcp-admin", "timeline", "--node", "nobody")
         assert done.returncode == 64 and node.name in done.stderr, done.stderr
-        assert answer(node, "timeline", "--since", "2100-01-01T00:00:00")["events"] == []
+        assert admin_json(node, "timeline", "--since", "2100-01-01T00:00:00")["events"] == []
         assert "starts" in admin(node, "timeline", "--since", "1h", "--node", node.name)
 
 
 def examine(node, **settings):
-    """What the doctor finds there: its exit code, levels by check, and all of it."""
+    """Run doctor and return its exit code, the levels for each check, and its output."""
     environment = {**node.environment(), **settings}
     words = [f"{key}={value}" for key, value in settings.items()]
     done = node.shell("env", *words, node.lab.program("erlmcp-admin"), "doctor", "--json",
                       timeout=60, **environment)
-    told = json.loads(done.stdout)
-    assert ["ok", "warning", "failure"][done.returncode] == told["verdict"], told
-    for finding in told["findings"]:
+    report = json.loads(done.stdout)
+    assert ["ok", "warning", "failure"][done.returncode] == report["verdict"], report
+    for finding in report["findings"]:
         assert finding["level"] == "ok" or finding["remedy"], f"no remedy: {finding}"
-    return done.returncode, {check: {f["level"] for f in told["findings"] if f["check"] == check}
-                             for check in {f["check"] for f in told["findings"]}}, done.stdout
+    return done.returncode, {check: {f["level"] for f in report["findings"] if f["check"] == check}
+                             for check in {f["check"] for f in report["findings"]}}, done.stdout
 
 
 def doctor(asked, code, settings=None, **wanted):
-    """Await a diagnosis with this exit code and these levels: a busy machine is no healthy one."""
+    """Retry doctor until it gives this exit code and these levels, since load causes transient findings."""
     last = []
 
     def found():
@@ -294,7 +293,7 @@ def doctor(asked, code, settings=None, **wanted):
 
 
 def test_doctor():
-    """doctor finds nothing in a whole cluster, and each fault with its remedy, up or down"""
+    """doctor passes a healthy cluster and reports each fault with a remedy, even if the node is down"""
     with Lab(3, ERLANG_COOKIE="ABCDEFGHIJKLMNOPQRST", **PATIENT) as lab:
         first, second, third = lab.nodes
         doctor(first, 2, node="warning", ports="ok", peers="failure", quorum="failure")
@@ -304,13 +303,13 @@ def test_doctor():
         assert all(level == {"ok"} for level in levels.values()), levels
         assert len(levels) == 12, levels
         wait_until(lambda: first.run("erlmcp-admin", "doctor").returncode == 0, 60, "without --json")
-        # Another cookie: its own node answers over the control socket, the others do not.
-        _, told = doctor(first, 2, {"ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure")
-        assert "compare the cookies" in told, told
+        # With a wrong cookie, only the local node responds, over the control socket.
+        _, report = doctor(first, 2, {"ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure")
+        assert "compare the cookies" in report, report
         doctor(first, 2, {"ERLANG_COOKIE": "short"}, cookie="warning")
-        # Full packets of a member get lost: that is no wrong cookie.
+        # Loss of full-size packets must not be diagnosed as a wrong cookie.
         lab.fabric.drop_large(second.host, first.host)
-        wait_until(lambda: "the large packets that it sends" in examine(first)[2], 60, "the doctor names the way back")
+        wait_until(lambda: "the large packets that it sends" in examine(first)[2], 60, "doctor reports loss on the return path")
         lab.fabric.drop_large(first.host, second.host)
         wait_until(lambda: f"{second.name} answers short questions and no long one: packets of 1400 bytes reach it, "
                            "those of 1500 do not" in examine(first)[2], 60, "the doctor names the size")
@@ -319,7 +318,7 @@ def test_doctor():
         lab.wait_all_see_all(timeout=60)
         # A dead member: a failure there, a warning about the quorum.
         second.kill9()
-        lab.wait_until(lambda: first.state() == "degraded", 60, f"{first} misses {second}")
+        lab.wait_until(lambda: first.state() == "degraded", 60, f"{first} reports {second} as unreachable")
         doctor(first, 2, peers="ok failure", quorum="warning")
         # A minority.
         lab.isolate(third)
@@ -327,19 +326,19 @@ def test_doctor():
                        f"{third} is fenced and alone")
         doctor(third, 2, node="failure", quorum="failure")
         lab.heal()
-        # A name that nobody knows, a directory that is a file.
-        levels, told = doctor(third, 2, {"ERLMCP_SEED_NODES": "erlmcp@no-such-host.invalid"})
-        assert "failure" in levels["names"], told
-        levels, told = doctor(third, 2, {"ERLMCP_DATA_DIR": third.log.path})
-        assert "failure" in levels["permissions"], told
+        # An unresolvable host name, and a data directory that is a regular file.
+        levels, report = doctor(third, 2, {"ERLMCP_SEED_NODES": "erlmcp@no-such-host.invalid"})
+        assert "failure" in levels["names"], report
+        levels, report = doctor(third, 2, {"ERLMCP_DATA_DIR": third.log.path})
+        assert "failure" in levels["permissions"], report
 
 
 def test_functions_of_the_cluster():
-    """the functions that operators expect tell the partition, and help tells the functions"""
+    """the cluster's Erlang functions report a partition, and help() documents them"""
     with Lab(3, **PATIENT) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
-        leader, _ = leader_that_explains(lab)
+        leader, _ = wait_healthy_leader(lab)
         other, third = lab.others(leader)
         names = sorted(node.name for node in lab.nodes)
         assert other.eval("erlmcp_cluster_coordinator:get_leader().") == f"{{ok,'{leader.name}'}}"
@@ -355,7 +354,7 @@ def test_functions_of_the_cluster():
         assert other.eval("erlmcp_cluster_membership:get_standbys().") == "{ok,[]}"
         assert "reachable => 3" in other.eval("erlmcp_cluster_membership:get_status().")
         lab.wait_until(lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true", 60,
-                       "all are in step")
+                       "all members are in sync")
         assert "digest =>" in other.eval("erlmcp_session_ha:get_digest().")
         done = other.eval("{ok, Id} = erlmcp_session_manager:create_session(#{}), "
                           "{ok, _} = erlmcp_session_manager:get_session(Id), "
@@ -372,10 +371,10 @@ def test_functions_of_the_cluster():
         lab.isolate(third)
         lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,
                        f"{other} sees the split")
-        def parted():
+        def is_partitioned():
             parts = other.eval("erlmcp_split_brain_detector:get_partitions().")
             return parts.count("[") == 3 and f"['{third.name}']" in parts
-        lab.wait_until(parted, 60, f"{third} is a part of its own")
+        lab.wait_until(is_partitioned, 60, f"{third} is in its own partition")
         lab.wait_until(lambda: third.eval("erlmcp_split_brain_detector:get_side().") ==
                        "{ok,minority}", 60, f"{third} knows that it is a minority")
         assert "is_in_sync" in other.run("erlmcp", "functions", "erlmcp_cluster_sync").stdout
