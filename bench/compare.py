@@ -1,10 +1,7 @@
-"""erlmcp beside etcd and Redis: the same hosts, disk, clients and durability, in one run.
+"""Compare erlmcp with etcd and Redis on the same hosts, disk, clients and durability settings.
 
-    round 1            round 2            round 3 ...      each system is founded anew in each round,
-    etcd redis erlmcp  redis erlmcp etcd  erlmcp ...       and alone on the machine while it is measured
-
-Every figure is the median of the rounds. Writes the results as JSON; tables and plot are made of
-that by report.py.
+Each round starts a new cluster of each system, one at a time and in rotating order. Results are
+written as JSON. report.py turns the medians of the rounds into tables and a plot.
 """
 
 import argparse
@@ -30,7 +27,7 @@ ECHO_PORT = 5999
 
 
 def machine():
-    """What it was measured on."""
+    """Describe the hardware and kernel."""
     with open("/proc/cpuinfo", encoding="utf-8") as file:
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
     with open("/proc/meminfo", encoding="ascii") as file:
@@ -61,7 +58,7 @@ def probe(program, seconds):
 
 
 class Shared(Erlmcp):
-    """Ours with many clients on few connections, as etcd's clients have it."""
+    """erlmcp with clients multiplexed over a few connections, like etcd's clients."""
 
     name = "erlmcp, 16 connections"
 
@@ -113,9 +110,9 @@ def main():
     parser.add_argument("--out", default=None, help="directory of results.json and the plots")
     options = parser.parse_args()
     options.build = build_directory(options.build)
-    why = fabric.why_no_namespaces()
-    if why:
-        sys.exit(f"bench: network namespaces are needed: {why}")
+    reason = fabric.why_no_namespaces()
+    if reason:
+        sys.exit(f"bench: network namespaces are needed: {reason}")
     program = os.path.join(options.build, "bench", "erlmcp-bench")
     result = {"machine": machine(), "seconds": options.seconds, "warm_up": options.warm_up,
               "rounds": options.rounds, "systems": {}, "probes": [], "runs": [],

@@ -1,13 +1,12 @@
-"""MCP: three nodes of erlmcp beside the official servers, in one run.
+"""Compare a three-node erlmcp cluster with the official MCP servers.
 
-latency     the headline: round robin over three nodes, idle and loaded (latency.py)
-compare     calls and new sessions a second, latency, processor time and memory of each server. Systems
-            take turns in each round, alone on the machine; every figure is the median of the rounds
-sessions    what the memory of each server grows by for a session
-gateway     a server on standard input and output behind ours and behind others, and without any
-streams     what open event streams change for others: calls on the same nodes, and the drill's fence
+  latency     round robin over three nodes, idle and loaded (latency.py)
+  compare     throughput, latency, CPU time and memory of each server (median of the rounds)
+  sessions    memory per session
+  gateway     a stdio server behind erlmcp, behind other gateways, and called directly
+  streams     the effect of open event streams on calls and on the drill's fencing margin
 
-Writes the results as JSON, and the tables as Markdown.
+Writes the results as JSON and the tables as Markdown.
 """
 
 import argparse
@@ -32,18 +31,18 @@ from systems import Everything, Gateway, McpCluster, McpProxy, SdkV1, SdkV2, Sup
 
 SYSTEMS = [McpCluster, SdkV1, SdkV2, Everything]
 TITLES = {"initialize": "`initialize`", "list": "`tools/list`", "call": "`tools/call`, plain",
-          "modern": "... of 2026-07-28", "streamed": "... that tells its progress",
-          "recorded": "... whose answer is kept"}
-SESSIONS = {McpCluster.name: 100000}  # others: fewer, as each is large
+          "modern": "... using 2026-07-28", "streamed": "... with progress",
+          "recorded": "... with a stored response"}
+SESSIONS = {McpCluster.name: 100000}  # the other servers use too much memory for this many
 SESSIONS_FEW = 3000
-FIRST = 2000  # requests of each kind before any is measured: JavaScript is compiled as it runs
+FIRST = 2000  # warm-up requests per workload, for the JIT compiler
 PEER = SdkV1.name
-STARTS_S = 9  # until each session has its process: these start on two processors
+STARTS_S = 9  # time for all upstream processes to start on two CPUs
 GATEWAYS = [Gateway, Supergateway, McpProxy]
 
 
-def words_of(system, workload):
-    """Options of the load generator; None: the system has no such thing."""
+def load_options(system, workload):
+    """Return the load generator's options, or None if the workload is unsupported."""
     if workload == "initialize":
         return ["--create"] if system.name != SdkV2.name else None
     if workload == "list":
@@ -57,11 +56,11 @@ def words_of(system, workload):
 
 def run(system, program, workload, clients, *options):
     system.protocol = "mcp-modern" if workload == "modern" else "mcp"
-    words = words_of(system, workload)
+    args = load_options(system, workload)
     target = system.target
     system.target = lambda: target(workload)
     try:
-        return load(system, program, clients, *words, *options)
+        return load(system, program, clients, *args, *options)
     finally:
         system.target = target
 
@@ -74,19 +73,19 @@ def compare(options, program):
         for kind in SYSTEMS[number % len(SYSTEMS):] + SYSTEMS[:number % len(SYSTEMS)]:
             with (kind(build=options.build) if kind is McpCluster else kind()) as system:
                 versions[kind.name] = f"{system.version()}, {system.settings}"
-                for workload in (one for one in options.workloads if words_of(system, one)):
+                for workload in (one for one in options.workloads if load_options(system, one)):
                     if kind is not McpCluster:
                         run(system, program, workload, 16, "--requests", str(FIRST), "--warm-up", "0")
                     for clients in options.clients:
                         done = run(system, program, workload, clients, "--seconds", str(options.seconds),
                                    "--warm-up", str(options.warm_up))
                         runs.append({**done, "system": kind.name, "workload": workload, "round": number + 1})
-                        say(f"round {number + 1} {kind.name:18} {workload:10} {clients:3} clients "
+                        log(f"round {number + 1} {kind.name:18} {workload:10} {clients:3} clients "
                             f"{done['per_s']:9.0f}/s {done['cpu_us']:8.1f} µs {done['reasons'] or ''}")
     return {"versions": versions, "runs": runs}
 
 
-def say(text):
+def log(text):
     print(text, file=sys.stderr, flush=True)
 
 
@@ -110,16 +109,16 @@ def sessions(options, program):
             before = memory(system)
             made = run(system, program, "initialize", 64, "--requests", str(n), "--warm-up", "0")
             rows[kind.name] = {"sessions": n, "bytes": (memory(system) - before) / n, "per_s": made["per_s"]}
-        say(f"{kind.name}: {rows[kind.name]}")
+        log(f"{kind.name}: {rows[kind.name]}")
     return rows
 
 
 def direct(seconds):
-    """Microseconds of calls to the server alone, which is as warm as behind a gateway."""
+    """Measure call latency without a gateway, after the same warm-up."""
     with subprocess.Popen(stdio_server(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         numbers = itertools.count()
 
-        def ask(method, params):
+        def timed_request(method, params):
             line = json.dumps({"jsonrpc": "2.0", "id": next(numbers), "method": method, "params": params}).encode() + b"\n"
             since = time.perf_counter()
             os.write(server.stdin.fileno(), line)
@@ -129,40 +128,40 @@ def direct(seconds):
         def calls(span):
             end, spent = time.monotonic() + span, []
             while time.monotonic() < end:
-                spent.append(ask("tools/call", {"name": "echo", "arguments": {"message": "hello"}}))
+                spent.append(timed_request("tools/call", {"name": "echo", "arguments": {"message": "hello"}}))
             return sorted(spent)
-        ask("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "bench", "version": "1"}})
+        timed_request("initialize", {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "bench", "version": "1"}})
         calls(STARTS_S)
         spent = calls(seconds)
         server.stdin.close()
     return {"p50_us": spent[len(spent) // 2], "p99_us": spent[len(spent) * 99 // 100]}
 
 
-def ways_into(system):
-    """Name and connections of each measurement. A read takes another way at a node that does not lead."""
+def entry_points(system):
+    """Yield (name, connections) per measurement. Reads take a different path on a follower."""
     if isinstance(system, Gateway):
         leader = system.lab.leader()
         for name, node in (("the leader", leader), ("a follower", system.lab.others(leader)[0])):
-            system.asked = [node]
+            system.entry_nodes = [node]
             yield f"{system.name}, at {name}", 1
-        system.asked = system.lab.nodes
+        system.entry_nodes = system.lab.nodes
     else:
         yield system.name, 1
     yield system.name, 16
 
 
 def gateway(options, program):
-    """A call that reads, over HTTP and alone. With one connection the difference is the gateway's part."""
+    """Measure gateway overhead: a read-only call over HTTP, compared with a direct call."""
     runs = []
     alone = []
     for number in range(options.rounds):
         alone.append(direct(options.seconds))
         for kind in GATEWAYS:
             with (kind(build=options.build) if kind is Gateway else kind()) as system:
-                for name, clients in ways_into(system):
+                for name, clients in entry_points(system):
                     done = run(system, program, "call", clients, "--seconds", str(options.seconds), "--warm-up", str(STARTS_S))
                     runs.append({**done, "system": name, "round": number + 1})
-                    say(f"round {number + 1} {name:22} {clients:3} clients {done['per_s']:9.0f}/s")
+                    log(f"round {number + 1} {name:22} {clients:3} clients {done['per_s']:9.0f}/s")
     return {"runs": runs, "alone": alone}
 
 
@@ -189,8 +188,8 @@ def streams(options, program):
 # --- Tables
 
 
-def at_each(result, system, workload, pick):
-    """The median of all rounds at each number of connections; empty: the system has no such thing."""
+def medians(result, system, workload, pick):
+    """Return the median per connection count, or [] if the workload is unsupported."""
     runs = [one for one in result["runs"] if (one["system"], one["workload"]) == (system, workload)]
     return [statistics.median(pick(one) for one in runs if one["clients"] == clients)
             for clients in sorted({one["clients"] for one in runs})]
@@ -205,28 +204,28 @@ def cell(values, digits):
 
 
 def row(result, kind, workload):
-    cpu = at_each(result, kind.name, workload, lambda one: one["cpu_us"])
-    peer = at_each(result, PEER, "call" if workload == "modern" else workload, lambda one: one["cpu_us"])
-    cells = [TITLES[workload], kind.name, cell(at_each(result, kind.name, workload, lambda one: one["per_s"]), 0),
-             *(cell(at_each(result, kind.name, workload, lambda one, point=point: times(one)[point] / 1000), 1)
+    cpu = medians(result, kind.name, workload, lambda one: one["cpu_us"])
+    peer = medians(result, PEER, "call" if workload == "modern" else workload, lambda one: one["cpu_us"])
+    cells = [TITLES[workload], kind.name, cell(medians(result, kind.name, workload, lambda one: one["per_s"]), 0),
+             *(cell(medians(result, kind.name, workload, lambda one, point=point: times(one)[point] / 1000), 1)
                for point in ("p50_us", "p99_us")),
              cell(cpu, 0), cell([theirs / ours for theirs, ours in zip(peer, cpu)], 1)]
     return "| " + " | ".join(cells) + " |" if cpu else None
 
 
 def compare_lines(result):
-    """Its own line for each request and server; in a cell one figure for each number of connections."""
+    """Format one row per workload and server. Cells hold one value per connection count."""
     clients = " · ".join(map(str, sorted({one["clients"] for one in result["runs"]})))
     rows = [row(result, kind, workload) for workload in TITLES for kind in SYSTEMS]
     errors = sum(one["errors"] for one in result["runs"])
     return [*(f"* {name} {version}" for name, version in result["versions"].items()), "",
             f"With {clients} connections ({errors} errors):", "",
-            f"| | server | a second | p50 ms | p99 ms | CPU µs each, all processes | requests for a CPU second, {PEER} = 1 |",
+            f"| | server | requests/s | p50 ms | p99 ms | CPU µs per request, all processes | requests per CPU second, {PEER} = 1 |",
             "|---|---|---|---|---|---|---|", *filter(None, rows), ""]
 
 
 def sessions_lines(result):
-    return ["| memory of a session | sessions | bytes each | made a second |", "|---|---|---|---|",
+    return ["| memory per session | sessions | bytes each | created per second |", "|---|---|---|---|",
             *(f"| {name} | {row['sessions']:,} | {row['bytes']:,.0f} | {row['per_s']:,.0f} |"
               for name, row in result.items()), ""]
 
@@ -234,7 +233,7 @@ def sessions_lines(result):
 def gateway_lines(result):
     def percentiles(rounds):
         return " | ".join(f"{statistics.median(one[point] for one in rounds) / 1000:.2f}" for point in ("p50_us", "p99_us"))
-    lines = ["| best case: read-only calls sent to the owner | connections | a second | p50 ms | p99 ms | the gateway's part of p50, each round |",
+    lines = ["| best case: read-only calls sent to the owner | connections | calls/s | p50 ms | p99 ms | gateway overhead at p50, per round |",
              "|---|---|---|---|---|---|", f"| without a gateway | | | {percentiles(result['alone'])} | |"]
     for clients, name in sorted({(one["clients"], one["system"]) for one in result["runs"]}):
         runs = [one for one in result["runs"] if (one["system"], one["clients"]) == (name, clients)]
@@ -246,7 +245,7 @@ def gateway_lines(result):
 
 def streams_lines(result):
     lines = [f"| {result['n']:,} open event streams | without | with |", "|---|---|---|"]
-    for name, pick in (("calls a second, 16 connections", lambda one: one["per_s"]),
+    for name, pick in (("calls per second, 16 connections", lambda one: one["per_s"]),
                        ("p50 ms of a call", lambda one: one["read"]["p50_us"] / 1000),
                        ("p99 ms of a call", lambda one: one["read"]["p99_us"] / 1000)):
         cells = [statistics.median(map(pick, result[side])) for side in ("without", "with")]
@@ -272,13 +271,13 @@ def main():
     parser.add_argument("--clients", type=lambda s: [int(n) for n in s.split(",")], default=[1, 16, 64])
     parser.add_argument("--workloads", type=lambda s: s.split(","), default=list(TITLES))
     parser.add_argument("--streams", type=int, default=10000)
-    parser.add_argument("--cuts", type=int, default=10, help="of the drill, with and without streams")
+    parser.add_argument("--cuts", type=int, default=10, help="partitions per drill, with and without streams")
     parser.add_argument("--parts", type=lambda s: s.split(","), default=list(PARTS))
     options = parser.parse_args()
     options.build = build_directory(options.build)
-    why = fabric.why_no_namespaces()
-    if why:
-        sys.exit(f"bench: network namespaces are needed: {why}")
+    reason = fabric.why_no_namespaces()
+    if reason:
+        sys.exit(f"bench: network namespaces are needed: {reason}")
     program = os.path.join(options.build, "bench", "erlmcp-bench")
     os.makedirs(options.out, exist_ok=True)
     host = machine()

@@ -1,4 +1,4 @@
-"""Tables and plot of what compare.py measured. Only the standard library.
+"""Format the results of compare.py as tables and a plot, using only the standard library.
 
     report.py RESULTS.json [PLOT.svg]
 """
@@ -11,7 +11,7 @@ import sys
 NAMES = ["etcd", "redis", "erlmcp", "erlmcp, 16 connections"]
 LABELS = {"etcd": "etcd", "redis": "Redis, WAIT 1", "erlmcp": "erlmcp",
           "erlmcp, 16 connections": "erlmcp, 16 connections"}
-COLOURS = {"etcd": "#888888", "redis": "#c0504d", "erlmcp": "#1f5fa8",
+COLORS = {"etcd": "#888888", "redis": "#c0504d", "erlmcp": "#1f5fa8",
            "erlmcp, 16 connections": "#7fb2e5"}
 TITLES = {"write": "Writes of 256 bytes", "read": "Linearizable reads",
           "mix": "90 % reads, 10 % writes"}
@@ -72,7 +72,7 @@ def sum_errors(result, system, workload, clients):
 
 
 def ratio(result, workload, clients, of, to, point):
-    """of's figure over to's."""
+    """Format the ratio of one statistic between the systems `of` and `to`."""
     def pick(run):
         return run["per_s"] if point == "per_s" else times(run, workload)[point]
     a = median(result, of, workload, clients, pick)
@@ -99,7 +99,7 @@ def ratios(result):
 
 
 def floor(result):
-    """What one write of one client takes, beside what the machine takes for it."""
+    """Compare single-client write latency with one round trip plus one durable write."""
     trip = statistics.median(p["round_trip"]["p50_us"] for p in result["probes"])
     disk = statistics.median(p["durable_write"]["p50_us"] for p in result["probes"])
     worst = statistics.median(p["durable_write"]["p99_us"] for p in result["probes"])
@@ -114,7 +114,7 @@ def floor(result):
 
 
 def table(result):
-    """Everything, as Markdown."""
+    """Return the full report as Markdown."""
     m = result["machine"]
     lines = [f"{m['cpus']} processors ({m['cpu']}), {m['memory_gib']} GiB, Linux {m['kernel']}, "
              f"{m['file_system']}; {result['rounds']} rounds of {result['seconds']:g} s after "
@@ -171,11 +171,11 @@ class Panel:
             yield (f'<text x="{self.x(n):.1f}" y="{self.y0 + HEIGHT + 16}" class="middle">{n}'
                    f'</text>')
 
-    def line(self, points, colour):
+    def line(self, points, color):
         path = " ".join(f"{self.x(n):.1f},{self.y(value):.1f}" for n, value in points)
-        yield f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="2"/>'
+        yield f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="2"/>'
         for n, value in points:
-            yield f'<circle cx="{self.x(n):.1f}" cy="{self.y(value):.1f}" r="3" fill="{colour}"/>'
+            yield f'<circle cx="{self.x(n):.1f}" cy="{self.y(value):.1f}" r="3" fill="{color}"/>'
 
 
 def series(result, workload, pick):
@@ -201,7 +201,7 @@ def plot(result, path):
            f'<rect width="{width}" height="{height}" fill="white"/>']
     for i, system in enumerate(systems_of(result)):
         out.append(f'<rect x="{LEFT + i * 180}" y="12" width="12" height="12" '
-                   f'fill="{COLOURS[system]}"/>'
+                   f'fill="{COLORS[system]}"/>'
                    f'<text x="{LEFT + i * 180 + 18}" y="22">{LABELS[system]}</text>')
     for row, (what, unit) in enumerate((("per second", ""), ("p99", " ms"))):
         for column, workload in enumerate(workloads):
@@ -211,7 +211,7 @@ def plot(result, path):
             panel = Panel(column, row, clients_of(result), *axis(values))
             out += panel.frame(f"{TITLES[workload]}: {what}", unit)
             for system, points in lines.items():
-                out += panel.line(points, COLOURS[system])
+                out += panel.line(points, COLORS[system])
             out.append(f'<text x="{panel.x0 + WIDTH / 2}" y="{panel.y0 + HEIGHT + 32}" '
                        f'class="middle">clients</text>')
     with open(path, "w", encoding="utf-8") as file:

@@ -1,12 +1,12 @@
-"""erlmcp alone, as it grows: scale.py sessions|nodes
+"""Measure how erlmcp scales: scale.py sessions|nodes
 
-sessions: for each number of sessions
-    bytes a session    what the largest node's memory grew by, for sessions of 256 bytes and their keys
-    restart            from the start of a killed follower until it serves again
-    catch-up           the same with its disk emptied
-    and with the largest number, while more are made: answers and memory in the seconds of snapshots
-    and of a backup, beside the other seconds (watch.py)
-nodes: writes and reads of 64 clients on clusters of 1, 3, 5 and 7 nodes.
+sessions reports, for each session count:
+    memory      growth of the largest node per session of 256 bytes, including keys
+    restart     time for a killed follower to start and serve again
+    catch-up    the same with an empty data directory
+At the largest count, it also measures latency and memory during snapshots and a backup (watch.py).
+
+nodes measures writes and reads by 64 clients on clusters of 1, 3, 5 and 7 nodes.
 """
 
 import argparse
@@ -23,10 +23,10 @@ import watch
 from lab import build_directory, wait_until
 from systems import Erlmcp, load
 
-CLIENTS = 256  # that make sessions
+CLIENTS = 256  # clients that create sessions
 CONNECTIONS = 16
-WATCHED = 64  # clients that make sessions while snapshots and a backup are made
-BEGIN_S = 3  # after which the backup begins
+WATCHED = 64  # clients that create sessions during snapshots and the backup
+BEGIN_S = 3  # delay before the backup starts
 
 
 class Filler(Erlmcp):
@@ -37,8 +37,8 @@ class Filler(Erlmcp):
         return ["--connections", str(min(clients, CONNECTIONS))]
 
 
-def say(*words):
-    print(*words, file=sys.stderr, flush=True)
+def log(*args):
+    print(*args, file=sys.stderr, flush=True)
 
 
 def memory(system):
@@ -52,9 +52,11 @@ def until_serving(node, timeout=300):
     return time.monotonic() - began
 
 
-def watched(system, program, seconds, *words):
-    """Make sessions while snapshots are taken as they come; with words, while one of the nodes'
-    programs runs, begun after a while. What was measured, and what that program printed."""
+def measure_under_load(system, program, seconds, *args):
+    """Create sessions, and return latency and memory use during snapshots.
+
+    If args is given, run that command on the leader and measure during the command instead.
+    """
     nodes = system.lab.nodes
     trace = os.path.join(system.lab.directory, "trace")
     command = {}
@@ -62,9 +64,9 @@ def watched(system, program, seconds, *words):
     def run_command():
         time.sleep(BEGIN_S)
         command["begin"] = time.time()
-        command["done"] = system.leader.run(*words, timeout=300)
+        command["done"] = system.leader.run(*args, timeout=300)
         command["end"] = time.time()
-    thread = threading.Thread(target=run_command if words else lambda: None)
+    thread = threading.Thread(target=run_command if args else lambda: None)
     since = time.time()
     with watch.Memory(nodes) as memory:
         thread.start()
@@ -77,7 +79,7 @@ def watched(system, program, seconds, *words):
         one["before_mib"] = memory.largest(one["node"], one["begin"] - watch.BEFORE_S, one["begin"])
         one["during_mib"] = memory.largest(one["node"], one["begin"], one["end"])
     windows = [(one["begin"], one["end"]) for one in taken]
-    if words:
+    if args:
         windows = [(command["begin"], command["end"])]
         begin, end = windows[0]
         command["before_mib"] = memory.largest(system.leader, begin - watch.BEFORE_S, begin)
@@ -88,7 +90,7 @@ def watched(system, program, seconds, *words):
 
 
 def snapshot_lines(seen):
-    """Table of the answers, then one of the snapshots."""
+    """Format the latency table and the snapshot table."""
     lines = watch.HEAD + [watch.row("while snapshots are taken", seen["during"]),
                           watch.row("otherwise", seen["without"]), "",
                           "| snapshot of | seconds | MiB written | of | longest step ms | "
@@ -107,12 +109,12 @@ def backup_lines(seen):
     return ["", f"`erlmcp-admin backup` took {command['end'] - command['begin']:.1f} s; resident "
             f"memory {command['before_mib']:.0f} MiB before, {command['during_mib']:.0f} MiB at "
             f"most: {command['done'].stdout.strip()}", "", *watch.HEAD,
-            watch.row("while it is made", seen["during"]),
+            watch.row("during the backup", seen["during"]),
             watch.row("otherwise", seen["without"])]
 
 
 def grow(system, program, wanted, have, options):
-    """Make sessions up to a number, then restart a follower and empty it: one row."""
+    """Grow to `wanted` sessions, then time a follower's restart and catch-up. Return one row."""
     empty = system.empty_bytes
     follower = system.lab.others(system.leader)[0]
     made = load(system, program, CLIENTS, "--create", "--retry", "--requests", str(wanted - have),
@@ -141,14 +143,14 @@ def sessions(options, program):
         for wanted in options.counts:
             rows.append(grow(system, program, wanted, have, options))
             have = rows[-1]["sessions"]
-            say(rows[-1])
-        taken = watched(system, program, options.watch)
-        say(taken)
-        backup = watched(system, program, options.watch, "erlmcp-admin", "backup",
+            log(rows[-1])
+        taken = measure_under_load(system, program, options.watch)
+        log(taken)
+        backup = measure_under_load(system, program, options.watch, "erlmcp-admin", "backup",
                          os.path.join(system.lab.directory, "backup"))
-        say(backup)
-    lines = ["| sessions | made per second | memory of a session | longest answer while they are made | "
-             "longest write after it | restart | empty node caught up | refused, asked again | load |",
+        log(backup)
+    lines = ["| sessions | created per second | memory per session | slowest create | "
+             "slowest write afterward | restart | empty node caught up | retries | load |",
              "|---|---|---|---|---|---|---|---|---|"]
     for row in rows:
         lines.append(f"| {row['sessions']:,} | {row['made_per_s']:,.0f} | {row['bytes']:.0f} B | "
@@ -165,7 +167,7 @@ def nodes(options, program):
             write = load(system, program, 64, "--seconds", str(options.seconds))
             read = load(system, program, 64, "--seconds", str(options.seconds), "--reads", "100")
         rows.append({"nodes": n, "write": write, "read": read})
-        say(n, write["per_s"], read["per_s"])
+        log(n, write["per_s"], read["per_s"])
     lines = ["| nodes | writes per second | p50 ms | p99 ms | CPU µs, all nodes | reads per second | "
              "p50 ms | p99 ms |", "|---|---|---|---|---|---|---|---|"]
     for row in rows:
@@ -182,7 +184,7 @@ def main():
     parser.add_argument("--build", default=None)
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--watch", type=float, default=30,
-                        help="seconds of load while snapshots, and a backup, are made")
+                        help="seconds of load for the snapshot and backup measurements")
     parser.add_argument("--counts", type=lambda s: [int(n) for n in s.split(",")],
                         default=[1000, 10000, 100000, 1000000])
     parser.add_argument("--nodes", type=lambda s: [int(n) for n in s.split(",")],

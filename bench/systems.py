@@ -1,7 +1,7 @@
-"""The systems that are measured, each as three servers (or more) on the hosts of one fabric.
+"""Start and stop the benchmarked systems on lab hosts.
 
-All write to the disk before they answer: that is what a server is asked to do here, and each in the
-way its own documentation recommends. Defaults otherwise.
+Each data store syncs writes to disk before responding, configured as its documentation recommends.
+All other settings are defaults.
 """
 
 import glob
@@ -29,7 +29,7 @@ MCP_SERVERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "mcp")
 
 
 class Servers:
-    """Processes of one system on the hosts of a fabric of their own; they end with us."""
+    """The processes of one system on a private network. They exit with the benchmark."""
 
     def __init__(self, n_nodes):
         self.fabric = fabric.Bridge(n_nodes)
@@ -41,9 +41,9 @@ class Servers:
         os.makedirs(path, exist_ok=True)
         return path
 
-    def spawn(self, host, *words):
+    def spawn(self, host, *argv):
         with open(os.path.join(self.directory, f"log{host}"), "ab") as log:
-            process = subprocess.Popen(self.fabric.command(host, *words), stdin=subprocess.DEVNULL,
+            process = subprocess.Popen(self.fabric.command(host, *argv), stdin=subprocess.DEVNULL,
                                        stdout=log, stderr=log, preexec_fn=fabric.die_with_parent)
         self.processes.append(process)
         return process
@@ -51,9 +51,9 @@ class Servers:
     def pids(self):
         return [process.pid for process in self.processes]
 
-    def observer(self, *words):
-        """Words that run a command where clients are."""
-        return self.fabric.command(0, *words)
+    def observer(self, *argv):
+        """Return the command line that runs argv on the clients' host."""
+        return self.fabric.command(0, *argv)
 
     def close(self):
         for process in self.processes:
@@ -75,12 +75,12 @@ class Servers:
 
 
 class Etcd(Servers):
-    """etcd as packaged: every write is on the disk of a majority when it is answered."""
+    """etcd with default settings: an acknowledged write is durable on a quorum."""
 
     name = "etcd"
     options = ()
     protocol = "etcd"
-    settings = "3 members, defaults (fsync before each answer)"
+    settings = "3 members, defaults (fsync before each response)"
 
     def __init__(self, n_nodes=3):
         super().__init__(n_nodes)
@@ -115,13 +115,14 @@ class Etcd(Servers):
         return self.fabric.address(self.leader), ETCD_PORT
 
     def shape(self, clients):
-        """Many streams on few connections: what suits it best."""
+        """Multiplex clients over a few connections, which is fastest for etcd."""
         return ["--connections", str(min(clients, 16))]
 
 
 class Redis(Servers):
-    """Redis with two replicas. A write is on the disk of the first when it is answered, and WAIT
-    has seen it in the memory of a replica; replicas write to their disks, too, but nobody waits."""
+    """Redis with two replicas. An acknowledged write is durable on the primary and, because of
+    WAIT, in the memory of one replica. Clients do not wait for the replicas' disks.
+    """
 
     name = "redis"
     options = ("--wait", "1")
@@ -131,12 +132,12 @@ class Redis(Servers):
     def __init__(self, n_nodes=3):
         super().__init__(n_nodes)
         for host in self.fabric.hosts():
-            words = ["redis-server", "--bind", self.fabric.address(host), "--port", str(REDIS_PORT),
+            argv = ["redis-server", "--bind", self.fabric.address(host), "--port", str(REDIS_PORT),
                      "--dir", self.data(host), "--appendonly", "yes", "--appendfsync", "always",
                      "--protected-mode", "no", "--save", ""]
             if host > 1:
-                words += ["--replicaof", self.fabric.address(1), str(REDIS_PORT)]
-            self.spawn(host, *words)
+                argv += ["--replicaof", self.fabric.address(1), str(REDIS_PORT)]
+            self.spawn(host, *argv)
         wait_until(lambda: self.info("connected_slaves") == str(n_nodes - 1), 30,
                    "the replicas are connected")
         wait_until(lambda: "state=online" in (self.info(f"slave{n_nodes - 2}") or ""), 30,
@@ -164,11 +165,11 @@ class Redis(Servers):
 
 
 class Erlmcp:
-    """Ours: every write is on the disk of a majority when it is answered."""
+    """An erlmcp cluster: an acknowledged write is durable on a quorum."""
 
     name = "erlmcp"
     protocol = "erlmcp"
-    settings = "3 members, defaults (fsync before each answer; reads confirmed by a majority)"
+    settings = "3 members, defaults (fsync before each response; reads confirmed by a majority)"
     options = ("--cookie", COOKIE)
 
     def __init__(self, n_nodes=3, build=None, **settings):
@@ -181,8 +182,8 @@ class Erlmcp:
     def pids(self):
         return [node.pid() for node in self.lab.nodes]
 
-    def observer(self, *words):
-        return self.lab.fabric.command(0, *words)
+    def observer(self, *argv):
+        return self.lab.fabric.command(0, *argv)
 
     def target(self):
         return self.lab.fabric.address(self.leader.host), ERLMCP_PORT
@@ -205,8 +206,9 @@ class Erlmcp:
 
 
 class McpCluster(Erlmcp):
-    """Ours as MCP clients see it, each connection to the next node; its tools are about itself, and two
-    programs."""
+    """erlmcp as an MCP server with the admin tools and two command tools. Connections rotate over
+    the nodes.
+    """
 
     protocol = "mcp"
     options = ()
@@ -216,10 +218,10 @@ class McpCluster(Erlmcp):
     def __init__(self, build=None, **settings):
         super().__init__(build=build, ERLMCP_MCP_OPEN="true", ERLMCP_MCP_OPERATOR="true",
                          ERLMCP_MCP_FILE=os.path.join(MCP_SERVERS, "tools.json"), **settings)
-        self.asked = self.lab.nodes
+        self.entry_nodes = self.lab.nodes
 
     def target(self, _workload=None):
-        return ",".join(self.lab.fabric.address(node.host) for node in self.asked), MCP_PORT
+        return ",".join(self.lab.fabric.address(node.host) for node in self.entry_nodes), MCP_PORT
 
 
 def node_program():
@@ -236,16 +238,16 @@ class McpServer(Servers):
     options = ()
     settings = "1 process"
     tools = {"call": ("echo", '{"message": "hello"}'), "streamed": ("progress", "{}")}
-    words = ()  # after those of Node.js
+    argv = ()  # arguments to Node.js
 
     def __init__(self):
         super().__init__(1)
         address = self.fabric.address(1)
         command, script, _ = stdio_server()
         known = {"address": address, "port": MCP_PORT, "stdio": " ".join(stdio_server()), "command": command, "script": script}
-        self.spawn(1, "env", f"PORT={MCP_PORT}", command, *(word.format(**known) for word in self.words))
+        self.spawn(1, "env", f"PORT={MCP_PORT}", command, *(arg.format(**known) for arg in self.argv))
         wait_until(lambda: subprocess.run(self.observer("curl", "-so", "/dev/null", f"{address}:{MCP_PORT}/"),
-                                          check=False).returncode == 0, 30, f"{self.name} answers")
+                                          check=False).returncode == 0, 30, f"{self.name} responds")
 
     @classmethod
     def version(cls):
@@ -264,10 +266,10 @@ class McpServer(Servers):
 class SdkV1(McpServer):
     name = "SDK v1"
     package = "sdk"
-    words = (os.path.join(MCP_SERVERS, "server.mjs"), "v1", "{address}", "{port}")
+    argv = (os.path.join(MCP_SERVERS, "server.mjs"), "v1", "{address}", "{port}")
 
     def target(self, workload=None):
-        """Texts are cheaper for it than event streams."""
+        """Use the JSON port, which is faster, unless the workload requires SSE."""
         return self.fabric.address(1), MCP_PORT + (workload == "streamed")
 
 
@@ -275,68 +277,68 @@ class SdkV2(McpServer):
     name = "SDK v2"
     package = "server"
     settings = "1 process without sessions"
-    words = (os.path.join(MCP_SERVERS, "server.mjs"), "v2", "{address}", "{port}")
+    argv = (os.path.join(MCP_SERVERS, "server.mjs"), "v2", "{address}", "{port}")
 
 
 class Everything(McpServer):
     name = "server-everything"
     package = "server-everything"
-    settings = "1 process that keeps each answer to be told again"
-    words = (os.path.join(MCP_SERVERS, "node_modules", "@modelcontextprotocol", "server-everything", "dist",
+    settings = "1 process that stores responses for resumption"
+    argv = (os.path.join(MCP_SERVERS, "node_modules", "@modelcontextprotocol", "server-everything", "dist",
                           "index.js"), "streamableHttp")
     tools = {"recorded": McpServer.tools["call"]}
 
 
 def stdio_server():
-    """The same tools on standard input and output: its command."""
+    """Return the command line of the stdio server."""
     return [node_program(), os.path.join(MCP_SERVERS, "server.mjs"), "stdio"]
 
 
 class Gateway(McpCluster):
-    """Ours before that server: each session has a process of it at the node that it came to."""
+    """erlmcp in front of the stdio server, with one process per session on its entry node."""
 
     settings = "3 members, defaults"
     tools = {"call": McpServer.tools["call"]}
 
     def __init__(self, build=None):
         command, *args = stdio_server()
-        self.folder = tempfile.TemporaryDirectory()  # pylint: disable=consider-using-with
-        path = os.path.join(self.folder.name, "servers.json")
+        self.config_directory = tempfile.TemporaryDirectory()  # pylint: disable=consider-using-with
+        path = os.path.join(self.config_directory.name, "servers.json")
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"bench": {"command": command, "args": args, "prefix": ""}}}, file)
         super().__init__(build=build, ERLMCP_MCP_CONFIG=path)
-        wait_until(lambda: all(node.log.grep("MCP server bench: [0-9]+ tools") for node in self.lab.nodes), 30, "the tools are there")
+        wait_until(lambda: all(node.log.grep("MCP server bench: [0-9]+ tools") for node in self.lab.nodes), 30, "every node lists the tools")
 
     def close(self):
         super().close()
-        self.folder.cleanup()
+        self.config_directory.cleanup()
 
 
 class Supergateway(McpServer):
-    """The same server behind it, with a process for each session."""
+    """supergateway in front of the stdio server, with one process per session."""
 
     name = "supergateway"
     package = "../supergateway"
-    words = (os.path.join(MCP_SERVERS, "node_modules", "supergateway", "dist", "index.js"), "--stdio", "{stdio}",
+    argv = (os.path.join(MCP_SERVERS, "node_modules", "supergateway", "dist", "index.js"), "--stdio", "{stdio}",
              "--outputTransport", "streamableHttp", "--stateful", "--port", "{port}", "--logLevel", "none")
 
 
 class McpProxy(McpServer):
-    """The same server behind it, with a process for each session."""
+    """mcp-proxy in front of the stdio server, with one process per session."""
 
     name = "mcp-proxy"
     package = "../mcp-proxy"
-    words = (os.path.join(MCP_SERVERS, "node_modules", "mcp-proxy", "dist", "bin", "mcp-proxy.mjs"), "--host", "{address}",
+    argv = (os.path.join(MCP_SERVERS, "node_modules", "mcp-proxy", "dist", "bin", "mcp-proxy.mjs"), "--host", "{address}",
              "--port", "{port}", "--server", "stream", "--", "{command}", "{script}", "stdio")
 
 
 def load(system, program, clients, *options, pids=None, timeout=300):
-    """One run of the load generator against a system: what it printed."""
+    """Run the load generator against a system and return its parsed output."""
     host, port = system.target()
-    words = [program, "--clients", str(clients), *system.shape(clients), *system.options, *options]
+    argv = [program, "--clients", str(clients), *system.shape(clients), *system.options, *options]
     for pid in system.pids() if pids is None else pids:
-        words += ["--pid", str(pid)]
-    done = subprocess.run(system.observer(*words, system.protocol, host, str(port)),
+        argv += ["--pid", str(pid)]
+    done = subprocess.run(system.observer(*argv, system.protocol, host, str(port)),
                           capture_output=True, text=True, timeout=timeout, check=False)
     if done.returncode != 0:
         raise RuntimeError(f"{system.name}: {done.stderr.strip()}")

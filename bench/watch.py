@@ -1,8 +1,7 @@
-"""What happened while something was under way: answers and memory in the seconds of a snapshot, or
-of a backup, beside those of all other seconds.
+"""Compare latency and memory during a snapshot or backup with the rest of a run.
 
-The load generator writes every answer's time (--trace), the nodes log how long each snapshot took,
-and memory is looked at all the time. All are on the same clock: everything runs on one machine.
+Combines the load generator's --trace output, snapshot durations from the node logs, and memory
+samples. Everything runs on one machine, so the timestamps are comparable.
 """
 
 import array
@@ -11,8 +10,8 @@ import re
 import threading
 import time
 
-LOOK_S = 0.02  # between two looks at the memory
-BEFORE_S = 0.5  # memory before something began: the largest of so long
+SAMPLE_INTERVAL_S = 0.02  # for resident memory
+BEFORE_S = 0.5  # baseline memory is the peak over this period before an operation
 
 SNAPSHOT = re.compile(r"(\S+)Z \[info\] Snapshot: the state at index \d+ in ([\d.]+) s: "
                       r"(\d+) of (\d+) chunks new, ([\d.]+) of ([\d.]+) MiB; longest step "
@@ -20,18 +19,18 @@ SNAPSHOT = re.compile(r"(\S+)Z \[info\] Snapshot: the state at index \d+ in ([\d
 
 
 class Memory(threading.Thread):
-    """Looks at the resident memory of nodes until it is told to stop."""
+    """Samples the nodes' resident memory during a `with` block."""
 
     def __init__(self, nodes):
         super().__init__(daemon=True)
         self.nodes = nodes
-        self.looks = []  # time, KiB of each node
+        self.samples = []  # time, KiB of each node
         self.ended = threading.Event()
 
     def run(self):
-        while not self.ended.wait(LOOK_S):
+        while not self.ended.wait(SAMPLE_INTERVAL_S):
             try:
-                self.looks.append((time.time(), [node.rss_kib() for node in self.nodes]))
+                self.samples.append((time.time(), [node.rss_kib() for node in self.nodes]))
             except (OSError, AttributeError):
                 continue  # a node that is being restarted
 
@@ -44,13 +43,13 @@ class Memory(threading.Thread):
         self.join()
 
     def largest(self, node, begin, end):
-        """The largest value between two times, in MiB; 0: nobody looked."""
+        """Return the peak between two times in MiB, or 0 if there are no samples."""
         at = self.nodes.index(node)
-        return max((kib[at] for when, kib in self.looks if begin <= when <= end), default=0) / 1024
+        return max((kib[at] for when, kib in self.samples if begin <= when <= end), default=0) / 1024
 
 
 def snapshots(nodes, since):
-    """Those that ended after a time: one dictionary each."""
+    """Return a dictionary for each snapshot that finished after `since`."""
     found = []
     for node in nodes:
         for match in map(SNAPSHOT.match, node.log.text().splitlines()):
@@ -66,9 +65,10 @@ def snapshots(nodes, since):
     return found
 
 
-def answers(path):
-    """What --trace wrote: when each answer came, how long it took in ms. Refusals are left out:
-    with --retry the answer that follows tells the whole time."""
+def responses(path):
+    """Yield (arrival time, latency in ms) from a --trace file. Rejections are skipped because, with
+    --retry, the final response's latency includes them.
+    """
     words = array.array("Q")
     with open(path, "rb") as file:
         words.frombytes(file.read())
@@ -90,25 +90,24 @@ def union(windows):
 
 
 def split(path, windows):
-    """Times of the answers that waited within one of the windows at any moment, and of the others;
-    each with its seconds."""
+    """Return statistics for the requests that overlapped a window, and for all others."""
     windows = union(windows)
     inside, outside = [], []
     first, last = None, None
-    for came, took_ms in answers(path):
-        asked = came - took_ms / 1e3
-        first = asked if first is None else min(first, asked)
-        last = came if last is None else max(last, came)
-        during = any(begin <= came and asked <= end for begin, end in windows)
+    for received, took_ms in responses(path):
+        sent = received - took_ms / 1e3
+        first = sent if first is None else min(first, sent)
+        last = received if last is None else max(last, received)
+        during = any(begin <= received and sent <= end for begin, end in windows)
         (inside if during else outside).append(took_ms)
     if first is None:
-        return figures([], 0), figures([], 0)
+        return summarize([], 0), summarize([], 0)
     within = sum(max(0, min(end, last) - max(begin, first)) for begin, end in windows)
-    return figures(inside, within), figures(outside, last - first - within)
+    return summarize(inside, within), summarize(outside, last - first - within)
 
 
-def figures(times_ms, seconds):
-    """Their distribution."""
+def summarize(times_ms, seconds):
+    """Return throughput and latency percentiles."""
     times_ms.sort()
 
     def point(share):
@@ -125,5 +124,5 @@ def row(name, f):
             f"{f['p99_ms']:.1f} | {f['p999_ms']:.1f} | {f['max_ms']:.1f} | {f['over_50ms']} |")
 
 
-HEAD = ["| | seconds | answers per second | p50 ms | p99 ms | p99.9 ms | longest ms | "
+HEAD = ["| | seconds | responses per second | p50 ms | p99 ms | p99.9 ms | longest ms | "
         "above 50 ms |", "|---|---|---|---|---|---|---|---|"]

@@ -1,6 +1,6 @@
-// The smallest servers that the official TypeScript SDK makes, with two tools: server.mjs v1|v2 ADDRESS PORT.
-// v1 has sessions, and answers with a text on PORT and with event streams on PORT + 1; v2 has none, and chooses.
-// server.mjs stdio: as v1, on standard input and output, for gateways.
+// Minimal two-tool servers built on the official TypeScript SDK: server.mjs v1|v2 ADDRESS PORT.
+// v1 has sessions and responds with JSON on PORT and SSE on PORT + 1. v2 is sessionless and picks the format.
+// `server.mjs stdio` runs v1 over stdio, as an upstream for gateways.
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import { z } from "zod";

@@ -1,10 +1,10 @@
-"""A small TCP balancer: connections in turns to the servers that say they are ready.
+"""A small round-robin TCP load balancer with health checks.
 
     balancer.py HOST:PORT SERVER:PORT...
 
-Asks each server's /readyz five times a second. A connection to one that fails its check is dropped,
-so that its client notices at once and comes again: what HAProxy calls on-marked-down
-shutdown-sessions. For the tour of `make run` and the tests; deploy/ has examples for real ones.
+Polls /readyz five times per second. Connections to a failing server are dropped so that clients
+reconnect immediately, like HAProxy's `on-marked-down shutdown-sessions`. Used by `make run` and the
+tests. See deploy/ for production examples.
 """
 
 import asyncio
@@ -15,14 +15,14 @@ import sys
 import threading
 
 CHECK_S = 0.2
-ANSWER_S = 0.5  # a server that takes longer for its check has failed it
+CHECK_TIMEOUT_S = 0.5  # a slower health check fails
 CHUNK = 1 << 16
-# While a leader is elected nobody is ready, and all hold their requests until there is one: no reason to leave.
+# During an election no node is ready, but all queue their requests, so keep them in rotation.
 SERVES = re.compile(rb"^(ready|not ready: (no_leader|syncing))", re.MULTILINE)
 
 
 class Server:
-    """One of those behind it."""
+    """A backend server."""
 
     def __init__(self, address):
         host, port = address.rsplit(":", 1)
@@ -44,7 +44,7 @@ class Server:
     async def watch(self):
         while True:
             try:
-                self.up = await asyncio.wait_for(self.is_ready(), ANSWER_S)
+                self.up = await asyncio.wait_for(self.is_ready(), CHECK_TIMEOUT_S)
             except (OSError, asyncio.TimeoutError):
                 self.up = False
             if not self.up:
@@ -54,7 +54,7 @@ class Server:
 
 
 async def copy(reader, writer):
-    """Until one end is done, or broken: then the other one hears of it."""
+    """Forward data until EOF or an error, then close the other side."""
     try:
         while data := await reader.read(CHUNK):
             writer.write(data)
@@ -66,8 +66,10 @@ async def copy(reader, writer):
 
 
 class Balancer:
-    """start() returns when it listens; it runs in a thread of its own. inside: a network namespace in
-    which the servers are, while it listens here."""
+    """Runs in its own thread. start() returns once it is listening.
+
+    `inside` names the servers' network namespace. The listener stays in the caller's.
+    """
 
     def __init__(self, address, servers, inside=None):
         self.inside = inside
@@ -87,12 +89,12 @@ class Balancer:
     async def serve(self, reader, writer):
         for server in self.next_servers():
             try:
-                far_reader, far_writer = await server.connect()
+                backend_reader, backend_writer = await server.connect()
             except OSError:
                 continue
-            ends = {writer, far_writer}
+            ends = {writer, backend_writer}
             server.writers |= ends
-            await asyncio.gather(copy(reader, far_writer), copy(far_reader, writer))
+            await asyncio.gather(copy(reader, backend_writer), copy(backend_reader, writer))
             server.writers -= ends
             return
         writer.transport.abort()
@@ -105,7 +107,7 @@ class Balancer:
         return server
 
     def run(self):
-        """Sockets belong to the namespace in which their thread was when it made them."""
+        """Enter the servers' namespace, so that new sockets belong to it, and run the loop."""
         if self.inside:
             file = os.open(f"/run/netns/{self.inside}", os.O_RDONLY)
             if ctypes.CDLL(None, use_errno=True).setns(file, 0) != 0:

@@ -1,4 +1,4 @@
-"""The balancers of deploy/balancers, as Debian has them, before the nodes of a lab on this host's loopback."""
+"""Run HAProxy or nginx, configured from deploy/balancers, in front of a loopback lab."""
 
 import contextlib
 import os
@@ -13,20 +13,20 @@ from mcp import CLIENTS, PORT
 FOLDER = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "deploy", "balancers")
 START = {
     "haproxy": lambda path: ["haproxy", "-db", "-f", path],
-    # Its own files would be where the system's nginx has them.
+    # Override the paths that default to those of the system's nginx.
     "nginx": lambda path: ["nginx", "-p", os.path.dirname(path), "-e", path + ".log", "-c", path, "-g",
                            f"daemon off; pid {path}.pid;"],
 }
 
 
 def configure(lab, name, port):
-    """The example with the lab's addresses. Returns its path."""
+    """Write the example configuration with the lab's addresses and return its path."""
     with open(os.path.join(FOLDER, f"{name}.{'cfg' if name == 'haproxy' else 'conf'}"), encoding="utf-8") as file:
         text = file.read()
     text = re.sub(r"(bind|listen) :?8080", rf"\1 127.0.0.1:{port}", text)
     for number, node in enumerate(lab.nodes, 1):
         text = text.replace(f"172.28.0.1{number}:{PORT}", f"{lab.fabric.address(node.host)}:{PORT}")
-    if name == "nginx":  # what it writes, below the lab's folder
+    if name == "nginx":  # keep temporary files in the lab directory
         paths = "".join(f"{kind}_temp_path {lab.directory}/{kind};"
                         for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         text = text.replace("http {", "http {\n\taccess_log off;" + paths)
@@ -38,7 +38,7 @@ def configure(lab, name, port):
 
 @contextlib.contextmanager
 def balanced(lab, name="haproxy"):
-    """The URL before the nodes."""
+    """Run the load balancer and yield its MCP URL."""
     if not shutil.which(name):
         raise tap.Skip(f"{name} is not installed: make deps-system")
     port = 18080 + os.getpid() % 1000

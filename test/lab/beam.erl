@@ -1,4 +1,4 @@
-%% Functions that tests offer as tools: test_erlang.py.
+%% Functions that test_erlang.py registers as tools.
 -module(beam).
 -export([start/1, stay/1, echo/1, steps/2, crash/1, deep/1, wait/1, waits/1]).
 
@@ -15,7 +15,7 @@ add(Erlmcp, Name, Function) ->
     Reads = #{annotations => #{readOnlyHint => true}},
     erpc:call(Erlmcp, erlmcp_server, add_tool, [Name, "A test.", Schema, Function, Reads]).
 
-%% What a node says that offers what others have, or what is none.
+%% Check that duplicate and invalid registrations are rejected.
 stay(Erlmcp) ->
     {error, {exists, _}} = add(Erlmcp, echo, {beam, echo}),
     {error, {invalid, _}} = add(Erlmcp, echo, beam),
@@ -36,11 +36,11 @@ steps(#{<<"steps">> := Steps}, Client) ->
 crash(_) ->
     error({no_such_city, bern}).
 
-%% More than a term may have at the other side.
+%% Return a term that exceeds erlmcp's nesting limit.
 deep(_) ->
     lists:foldl(fun(_, Inner) -> [Inner] end, [], lists:seq(1, 1000)).
 
-%% One that waits for ever, and whether it does.
+%% wait/1 blocks forever. waits/1 returns whether it is still running.
 wait(_) ->
     register(waiting, self()),
     timer:sleep(infinity).

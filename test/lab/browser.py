@@ -1,4 +1,4 @@
-"""A real Chromium on a host of the lab, without a window: driven through its WebDriver, which speaks JSON over HTTP."""
+"""Drive a headless Chromium on a lab host through WebDriver."""
 
 import base64
 import ctypes
@@ -23,7 +23,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def enter(path):
-    """This process goes to another network; what it opens there stays there."""
+    """Switch network namespace. Sockets remain in the namespace where they were opened."""
     with open(path, "rb") as network:
         assert _libc.setns(network.fileno(), CLONE_NEWNET) == 0, os.strerror(ctypes.get_errno())
 
@@ -42,13 +42,13 @@ class Browser:
             node.lab.fabric.command(node.host, "chromedriver", f"--port={PORT}"), stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=fabric.die_with_parent)
         self.session = ""
-        wait_until(self.is_ready, 30, "chromedriver answers")
-        told = self.ask("POST", "/session", capabilities={"alwaysMatch": {
+        wait_until(self.is_ready, 30, "chromedriver is ready")
+        response = self.ask("POST", "/session", capabilities={"alwaysMatch": {
             "goog:loggingPrefs": {"browser": "ALL"},
             "goog:chromeOptions": {"args": [
                 "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
                 f"--user-data-dir={self.profile}", "--disable-background-networking", "--disable-component-update"]}}})
-        self.session = f"/session/{told['sessionId']}"
+        self.session = f"/session/{response['sessionId']}"
 
     def connect(self):
         """A socket on the node's host."""
@@ -65,12 +65,12 @@ class Browser:
         except OSError:
             return False
 
-    def ask(self, verb, path, **body):
-        """One command of WebDriver: its value."""
+    def ask(self, method, path, **body):
+        """Send a WebDriver command and return its value."""
         connection = http.client.HTTPConnection("127.0.0.1", PORT)
         connection.sock = self.connect()
         try:
-            connection.request(verb, path, json.dumps(body) if verb == "POST" else None,
+            connection.request(method, path, json.dumps(body) if method == "POST" else None,
                                {"Content-Type": "application/json"})
             value = json.loads(connection.getresponse().read())["value"]
         finally:
@@ -82,18 +82,18 @@ class Browser:
         self.ask("POST", self.session + "/url", url=url)
 
     def run(self, script, *arguments):
-        """What the script returns there."""
+        """Run JavaScript in the page and return its result."""
         return self.ask("POST", self.session + "/execute/sync", script=script, args=list(arguments))
 
     def text(self, selector="body"):
-        """As a person reads it; "": there is none."""
+        """Return an element's visible text, or an empty string if it does not exist."""
         return self.run("const e = document.querySelector(arguments[0]); return e ? e.innerText : ''", selector)
 
     def await_text(self, words, selector="body", timeout=30):
-        wait_until(lambda: words in self.text(selector), timeout, f"the page says {words!r} in {selector}")
+        wait_until(lambda: words in self.text(selector), timeout, f"the page shows {words!r} in {selector}")
 
     def develop(self, command, **parameters):
-        """One command of Chromium's developer tools."""
+        """Send a Chrome DevTools Protocol command."""
         return self.ask("POST", self.session + "/goog/cdp/execute", cmd=command, params=parameters)
 
     def size(self, width, height=900, **more):
@@ -101,22 +101,22 @@ class Browser:
                      **{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False, **more})
 
     def scheme(self, name):
-        """light, or dark."""
+        """Select the light or dark color scheme."""
         self.develop("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
 
     def picture(self, path, whole=True):
-        """As its name ends; all of the page, however long, or what fits into the window."""
+        """Save a screenshot of the whole page or the viewport. The extension sets the format."""
         shot = self.develop("Page.captureScreenshot", format=os.path.splitext(path)[1][1:], captureBeyondViewport=whole,
                             **({"quality": 85} if path.endswith(".webp") else {}))
         with open(path, "wb") as file:
             file.write(base64.b64decode(shot["data"]))
 
     def errors(self):
-        """What the console has, since it was asked last."""
+        """Return the console messages logged since the previous call."""
         return [entry["message"] for entry in self.ask("POST", self.session + "/se/log", type="browser")]
 
     def faults(self):
-        """What axe-core has against the page: the rule and where."""
+        """Return the accessibility violations that axe-core finds."""
         if not os.path.exists(AXE):
             raise tap.Skip("no axe-core: tools/node-deps.sh test/browser installs it")
         with open(AXE, encoding="utf-8") as file:

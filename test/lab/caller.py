@@ -1,6 +1,6 @@
-"""A small MCP client that does what the official ones do when a connection breaks: it asks for the rest.
+"""A small MCP client that resumes broken streams, as the official clients do.
 
-For the tour of `make run`, which must not need them.
+Used by `make run`, which must work without the official SDKs.
 """
 
 import http.client
@@ -18,11 +18,11 @@ class Caller:
         self.url = urlsplit(url)
         self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
         self.number = 0
-        answer = self.post("initialize", {"protocolVersion": VERSION, "capabilities": {},
+        response = self.post("initialize", {"protocolVersion": VERSION, "capabilities": {},
                                           "clientInfo": {"name": "tour", "version": "1"}})
-        self.headers["Mcp-Session-Id"] = self.session = answer.getheader("Mcp-Session-Id")
+        self.headers["Mcp-Session-Id"] = self.session = response.getheader("Mcp-Session-Id")
         self.headers["Mcp-Protocol-Version"] = VERSION
-        answer.read()
+        response.read()
 
     def connect(self):
         return http.client.HTTPConnection(self.url.hostname, self.url.port, timeout=60)
@@ -40,11 +40,11 @@ class Caller:
         return connection.getresponse()
 
     def call(self, tool, **arguments):
-        answer = self.post("tools/call", {"name": tool, "arguments": arguments, "_meta": {"progressToken": 1}})
+        response = self.post("tools/call", {"name": tool, "arguments": arguments, "_meta": {"progressToken": 1}})
         last, retry_s = None, 1.0
         while True:
             try:
-                for line in answer:
+                for line in response:
                     name, _, value = line.decode().rstrip("\n").partition(": ")
                     if name == "id":
                         last = value
@@ -60,5 +60,5 @@ class Caller:
             except (OSError, http.client.HTTPException):
                 pass
             yield "lost", retry_s
-            time.sleep(retry_s)  # as the server asked for
-            answer = self.resume(last)
+            time.sleep(retry_s)  # from the SSE retry field
+            response = self.resume(last)

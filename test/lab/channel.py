@@ -10,15 +10,15 @@ import struct
 HELLO, PROOF, WELCOME, REFUSED, WRITE, READ, DONE = 1, 2, 3, 4, 16, 17, 32
 OK, NOT_FOUND, FENCED, UNKNOWN, UNCONFIRMED, BUSY, INVALID = range(7)
 CREATE, PUT, DELETE, UPLOAD = 1, 2, 3, 40
-PART = 60 * 1024  # of a large text
+PART = 60 * 1024  # size of one blob part
 
 
 class Refused(Exception):
-    """The server sent refused, or hung up."""
+    """The server sent REFUSED or closed the connection."""
 
 
 def command(kind, session, rest=b"", request_id=b"", sequence=0, upload=b""):
-    """A command of a session; origin and times are the node's to fill in."""
+    """Encode a session command. The node fills in the origin and timestamps."""
     flags = (4 if sequence else 0) | (8 if request_id else 0) | (16 if upload else 0)
     retry = struct.pack(">Q", sequence) if sequence else b""
     if request_id:
@@ -31,7 +31,7 @@ def text(value):
 
 
 def create(session, info=b"", **more):
-    """Nobody's, for ever; a request id has 16 random bytes."""
+    """Encode CREATE for a session with no owner or TTL. A request ID is 16 random bytes."""
     return command(CREATE, session, struct.pack(">QQ", 0, 0) + text(info) + 3 * text(b""), **more)
 
 
@@ -40,7 +40,7 @@ def put(session, key, value, **more):
 
 
 def parts(value, upload):
-    """The commands that bring a large text, and what the command that takes it says of it."""
+    """Return the commands that upload a blob, and the reference to the uploaded blob."""
     xxh64 = ctypes.CDLL("libxxhash.so.0").XXH64
     xxh64.restype = ctypes.c_uint64
     xxh64.argtypes = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
@@ -52,14 +52,14 @@ def parts(value, upload):
 
 
 class Channel:
-    """One connection that has proved the cookie."""
+    """A connection authenticated with the cookie."""
 
     def __init__(self, address, port, cookie, timeout=90):
         self.socket = socket.create_connection((address, port), timeout)
         self.cookie = cookie.encode()
         self.tag = 0
         kind, body = self.frame()
-        assert kind == HELLO and body[0] == 1, "not the version that we speak"
+        assert kind == HELLO and body[0] == 1, "unsupported protocol version"
         theirs, ours = body[1:33], os.urandom(32)
         self.node = body[35:].decode()
         self.send(PROOF, ours + self.proof(b"erlmcp client 1", theirs, ours))
@@ -74,7 +74,7 @@ class Channel:
     def send(self, kind, body):
         self.socket.sendall(struct.pack(">IB", len(body) + 1, kind) + body)
 
-    def exactly(self, n):
+    def read_exactly(self, n):
         data = b""
         while len(data) < n:
             part = self.socket.recv(n - len(data))
@@ -84,13 +84,13 @@ class Channel:
         return data
 
     def frame(self):
-        (length,) = struct.unpack(">I", self.exactly(4))
-        body = self.exactly(length)
+        (length,) = struct.unpack(">I", self.read_exactly(4))
+        body = self.read_exactly(length)
         if body[0] == REFUSED:
             raise Refused(body[3:].decode())
         return body[0], body[1:]
 
-    # Requests: tag first, answer later
+    # Pipelining: each request returns a tag that identifies its reply.
 
     def ask_write(self, command_bytes):
         self.tag += 1
@@ -103,7 +103,7 @@ class Channel:
         return self.tag
 
     def answer(self):
-        """(tag, outcome, bytes) of whichever comes next."""
+        """Return (tag, outcome, bytes) of the next reply."""
         kind, body = self.frame()
         assert kind == DONE, f"a frame of type {kind}"
         tag, outcome = struct.unpack_from(">QB", body)
@@ -112,15 +112,15 @@ class Channel:
     def write(self, command_bytes):
         """(outcome, result)"""
         tag = self.ask_write(command_bytes)
-        back, outcome, result = self.answer()
-        assert back == tag
+        reply_tag, outcome, result = self.answer()
+        assert reply_tag == tag
         return outcome, result
 
     def read(self, session, key):
         """(outcome, value)"""
         tag = self.ask_read(session, key)
-        back, outcome, value = self.answer()
-        assert back == tag
+        reply_tag, outcome, value = self.answer()
+        assert reply_tag == tag
         return outcome, value
 
     def close(self):

@@ -1,4 +1,4 @@
-"""Asks a node through its control socket, as bin/erlmcp does, but over one kept connection.
+"""A control socket client that, unlike bin/erlmcp, keeps its connection open.
 
 Frames as in doc/internals/protocol/control-socket.md (version 1, big-endian): u32 length, u8 version,
 u8 type; a request is a verb (u16 length) and u16 arguments (u32 length each), a reply is a u8
@@ -17,10 +17,10 @@ SOCKET = "control.sock"
 
 
 class Gone(Exception):
-    """The node did not answer; sent tells whether it may have got the request."""
+    """The node did not reply. `sent` is true if it may have received the request."""
 
-    def __init__(self, why, sent):
-        super().__init__(why)
+    def __init__(self, error, sent):
+        super().__init__(error)
         self.sent = sent
 
 
@@ -45,7 +45,7 @@ def decode(body):
 
 
 class Control:
-    """One connection to a node; one question at a time. Connects when first needed."""
+    """A connection to one node, opened on first use. Handles one request at a time."""
 
     def __init__(self, data_directory):
         self.path = os.path.join(data_directory, SOCKET)
@@ -57,11 +57,11 @@ class Control:
             return await asyncio.wait_for(self.exchange(verb, *arguments), timeout)
         except asyncio.TimeoutError:
             self.close()
-            raise Gone("no answer in time", True) from None
-        except (OSError, asyncio.IncompleteReadError) as why:
+            raise Gone("request timed out", True) from None
+        except (OSError, asyncio.IncompleteReadError) as error:
             sent = self.writer is not None
             self.close()
-            raise Gone(str(why), sent) from None
+            raise Gone(str(error), sent) from None
 
     async def exchange(self, verb, *arguments):
         if self.writer is None:
@@ -72,7 +72,7 @@ class Control:
         return decode(await self.reader.readexactly(length))
 
     async def eval(self, expression, timeout=20):
-        """The printed value; raises Gone, or ValueError with what the node said."""
+        """The printed value; raises Gone, or ValueError with the node's error message."""
         code, out, err = await self.call("eval", expression, timeout=timeout)
         if code != 0:
             raise ValueError(err.strip() or out.strip())

@@ -1,4 +1,4 @@
-"""An MCP client of programs that speak it on standard input and output."""
+"""An MCP client for stdio servers."""
 
 import json
 import subprocess
@@ -7,7 +7,7 @@ ABLE = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}}
 
 
 class Conversation:
-    """With a program that speaks MCP on standard input and output, line by line."""
+    """Starts a stdio server and initializes a session with it."""
 
     def __init__(self, *command, **settings):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **settings)
@@ -23,28 +23,28 @@ class Conversation:
         self.process.stdin.flush()
 
     def ask(self, method, **params):
-        """The answer to a request; questions meanwhile are answered."""
+        """Send a request and return its response, handling input requests in the meantime."""
         self.number += 1
         self.say(id=self.number, method=method, params=params)
         return self.hear(lambda message: message.get("id") == self.number and "method" not in message)
 
-    def hear(self, wanted):
-        """The first message that is wanted, also of those that came before."""
+    def hear(self, predicate):
+        """Return the first matching message, including those already received."""
         for message in self.heard:
-            if wanted(message):
+            if predicate(message):
                 return message
         while True:
             line = self.process.stdout.readline()
             if not line.startswith("{"):
-                assert line, "it ended"
-                continue  # some greet people there
+                assert line, "the server closed its standard output"
+                continue  # some servers print a banner
             message = json.loads(line)
             self.heard.append(message)
             if message.get("method") == "roots/list":
                 self.say(id=message["id"], result={"roots": [{"uri": self.root, "name": "here"}]})
             elif "id" in message and "method" in message:
                 self.say(id=message["id"], result={"action": "accept", "content": {"name": "Ada"}})
-            if wanted(message):
+            if predicate(message):
                 return message
 
     def notified(self, what):
@@ -52,10 +52,10 @@ class Conversation:
 
     def call(self, name, **arguments):
         """The texts of a tool's result, or its error."""
-        answer = self.ask("tools/call", name=name, arguments=arguments)
-        if "error" in answer:
-            return answer["error"]["message"]
-        return "\n".join(part["text"] for part in answer["result"]["content"])
+        response = self.ask("tools/call", name=name, arguments=arguments)
+        if "error" in response:
+            return response["error"]["message"]
+        return "\n".join(part["text"] for part in response["result"]["content"])
 
     def close(self):
         self.process.stdin.close()

@@ -1,32 +1,16 @@
-"""The drill: cuts a cluster under load, or kills its leader, again and again, and measures.
+"""Repeatedly partition a loaded three-node cluster, or kill its leader, and measure the recovery.
 
-    client load on all nodes (load.py)            one clock for all: CLOCK_BOOTTIME
-       |          |          |
-     node 1     node 2     node 3       round 1: the leader is isolated, silently
-       |__________|__________|          round 2: a follower
-            bridge (fabric.py)          round 3: the leader ...
+Rounds alternate between isolating the leader and a follower by dropping packets (fabric.py), while
+clients use all nodes (load.py). FIGURES defines the measurements, all on CLOCK_BOOTTIME. The
+fencing margin is positive if the isolated leader was fenced before its successor was elected.
 
-of one round, counted from the cut:
-    detection    the first node notes a member as lost
-    fence        the isolated node notes that it is fenced
-    take-over    the majority acknowledges its next write (the leader was isolated)
-    margin       from the fence to the election of the new leader: positive when the isolated
-                 node stopped before anybody else could begin
-    refusal      how long a client of the fenced node waits for its refusal
-    in sync      from the heal to the isolated node's first confirmed read
-of a round of --kills, counted from `kill -9` of the leader:
-    killed       the others acknowledge their next write
-and how many of these were noted as the death of the leader's process, so that nobody waited for a
-timeout: decisions/0011-evidence-of-death.md.
+With --kills, the drill also counts how often the leader's exit was detected without waiting for a
+timeout: decisions/0011-evidence-of-death.md. With --history, lincheck checks linearizability.
 
-Over all rounds: what was promised to clients and not kept: load.py; and with --history whether
-all that they were told can be explained at all: lincheck.
-
-Ends with 1 only when a promise was broken, the history is not linearizable, a margin was not
-positive, or the cluster did not come back; the times are printed, not judged. The same times are
-written to a file as JSON. A margin is taken from when the isolated node noted that it is fenced, so
-it says nothing when the machine stalled for as long (stalls.py): such a round is made again, a few
-times at most.
+Exits with 1 if a client guarantee was violated, the history is not linearizable, a margin was not
+positive, or the cluster did not recover. Other timings are only reported. The margin depends on
+when the node recorded its fencing, which a machine stall (stalls.py) can delay. Such rounds are
+retried a limited number of times.
 """
 
 import argparse
@@ -51,21 +35,21 @@ import tap
 from streams import Streams
 
 POLL_S = 0.005
-ROUND_MAX_S = 30.0  # what has not happened by then is reported as missing
+ROUND_MAX_S = 30.0  # events that take longer are reported as missing
 HEAL_MAX_S = 120.0
 CALM_MAX_S = 60.0
 REPEATS_MAX = 5
 REFUSALS_MIN = 20
-MUTE_S = 2.2  # a restarted voter keeps silent for the longest promise, and here all are needed
-CUT_MIN_S = 1.0, 4.0  # what a cut does to TCP's timers depends on how long it lasts
+VOTE_DELAY_S = 2.2  # a restarted node withholds its vote for the longest promise
+PARTITION_MIN_S = 1.0, 4.0  # varied because TCP backoff depends on the duration
 
 FIGURES = {
-    "detection": "ms from the cut until a member is noted as lost",
-    "fence": "ms from the cut until the isolated node is fenced",
-    "take_over": "ms from the cut to the majority's next write (leader isolated)",
+    "detection": "ms from the partition until a member is marked unreachable",
+    "fence": "ms from the partition until the isolated node is fenced",
+    "take_over": "ms from the partition to the majority's next write (leader isolated)",
     "margin": "ms from the fence to the new leader's election",
-    "write_gap": "ms from the cut to the majority's next write (follower isolated)",
-    "refusal": "ms a client of the fenced node waits for its refusal",
+    "write_gap": "ms from the partition to the majority's next write (follower isolated)",
+    "refusal": "ms a client of the fenced node waits for a rejection",
     "in_sync": "ms from the heal to the isolated node's first confirmed read",
     "killed": "ms from `kill -9` of the leader to the others' next write",
 }
@@ -85,7 +69,7 @@ def summary(values):
 
 
 async def until(condition, timeout):
-    """Await a condition; its last value, true or not."""
+    """Poll a condition until it holds or the timeout expires. Return its last value."""
     end = boottime() + timeout
     while not (value := condition()) and boottime() < end:
         await asyncio.sleep(POLL_S)
@@ -99,15 +83,15 @@ def excused(margin, missing, stalls):
 
 
 class Drill:
-    """Rounds of cuts on one lab, and what was measured."""
+    """Runs partition and kill rounds on one lab and collects the measurements."""
 
     def __init__(self, lab, load, seed):
         self.lab = lab
         self.load = load
-        self.dice = random.Random(seed)
+        self.rng = random.Random(seed)
         self.samples = {name: [] for name in FIGURES}
         self.rounds = []
-        self.evident = 0  # kills that were noted as the death of the leader's process
+        self.evident = 0  # kills detected as a process exit rather than by timeout
         self.problems = []
         self.controls = {node.host: Control(node.data) for node in lab.nodes}
         self.flights = {node.host: Flight(node.data) for node in lab.nodes}
@@ -116,7 +100,7 @@ class Drill:
         return await self.controls[node.host].status()
 
     async def settled(self, timeout):
-        """Await that all nodes serve with all members and agree on a leader; the leader."""
+        """Wait until all nodes are serving and agree on a leader. Return it, or None on timeout."""
         end = boottime() + timeout
         while boottime() < end:
             all_status = [await self.status(node) for node in self.lab.nodes]
@@ -133,9 +117,10 @@ class Drill:
         seen = [await self.status(node) for node in self.lab.nodes]
         return max(status.get("raft", {}).get("election_ms", math.inf) for status in seen)
 
-    async def calm(self, election_ms):
-        """Await that many who came at once are forgotten: heartbeats that were late then make elections
-        wait for longer, for half a minute (failure_detector.h)."""
+    async def wait_election_timeout(self, election_ms):
+        """Wait for the election timeout to return to election_ms. A burst of connections delays
+        heartbeats, which raises the timeout for 30 seconds (failure_detector.h).
+        """
         end = boottime() + CALM_MAX_S
         while await self.election_ms() > election_ms and boottime() < end:
             await asyncio.sleep(0.1)
@@ -144,25 +129,25 @@ class Drill:
         for number in range(1, cuts + 1):
             leader = await self.settled(HEAL_MAX_S)
             if leader is None:
-                self.problems.append(f"round {number}: the cluster did not come back together")
+                self.problems.append(f"round {number}: the cluster did not recover")
                 return
-            # Another phase of the heartbeats in each round.
-            await asyncio.sleep(self.dice.uniform(0.1, 0.4))
+            # Start each round at a different point in the heartbeat interval.
+            await asyncio.sleep(self.rng.uniform(0.1, 0.4))
             followers = self.lab.others(leader)
-            victim = leader if number % 2 else followers[self.dice.randrange(len(followers))]
-            measured = await self.round_again(leader, victim)
+            victim = leader if number % 2 else followers[self.rng.randrange(len(followers))]
+            measured = await self.round_with_retries(leader, victim)
             measured["round"] = number
             self.rounds.append(measured)
             print(one_line(measured), flush=True)
 
     async def kill(self, kills):
-        """Kill the leader, let the others go on, start it again."""
+        """Repeatedly kill the leader, wait for failover and restart it."""
         for number in range(1, kills + 1):
             leader = await self.settled(HEAL_MAX_S)
             if leader is None:
-                self.problems.append(f"kill {number}: the cluster did not come back together")
+                self.problems.append(f"kill {number}: the cluster did not recover")
                 return
-            await asyncio.sleep(MUTE_S + self.dice.uniform(0.1, 0.4))
+            await asyncio.sleep(VOTE_DELAY_S + self.rng.uniform(0.1, 0.4))
             rest = self.lab.others(leader)
             killed = boottime()
             leader.signal(signal.SIGKILL)
@@ -175,7 +160,7 @@ class Drill:
             else:
                 self.samples["killed"].append(round((write - killed) * 1000, 1))
                 print(f"kill {number:3}: {(write - killed) * 1000:.0f} ms"
-                      + ("" if evident else ", after silence"), flush=True)
+                      + ("" if evident else ", detected by timeout"), flush=True)
             await asyncio.to_thread(leader.wait_exit)
             leader.start()
 
@@ -183,8 +168,8 @@ class Drill:
         elected = self.elected(rest, killed)
         return elected and self.written(rest, killed, elected)
 
-    async def round_again(self, leader, victim):
-        """A round, made again when the machine stalled and its times tell nothing."""
+    async def round_with_retries(self, leader, victim):
+        """Run a round, and repeat it if a machine stall invalidated its timings."""
         for left in reversed(range(REPEATS_MAX)):
             with Stalls() as stalls:
                 measured, missing = await self.round(leader, victim)
@@ -204,44 +189,44 @@ class Drill:
         return measured
 
     async def round(self, leader, victim):
-        """What was measured, and what did not happen in time."""
+        """Run one partition. Return the measurements and the events that timed out."""
         rest = self.lab.others(victim)
         await asyncio.to_thread(self.lab.isolate, victim)
         cut = boottime()
-        marks = await self.watch_cut(cut, leader, victim, rest)
+        times = await self.watch_partition(cut, leader, victim, rest)
         await asyncio.to_thread(self.lab.heal)
         healed = boottime()
         back = await until(lambda: self.load.first("read", [victim], "ok", healed), HEAL_MAX_S)
         if back is None:
             self.problems.append(f"{victim} did not serve a read after the heal")
-        marks["back"] = back.until if back else None
-        missing = [f"no {name} within {ROUND_MAX_S} s of a cut of {victim}"
-                   for name in ("fence", "write") if marks[name] is None]
-        return self.measure(cut, healed, marks, leader is victim), missing
+        times["back"] = back.until if back else None
+        missing = [f"no {name} within {ROUND_MAX_S} s of isolating {victim}"
+                   for name in ("fence", "write") if times[name] is None]
+        return self.measure(cut, healed, times, leader is victim), missing
 
-    async def watch_cut(self, cut, leader, victim, rest):
-        """Keep the cut until all that is to be seen was seen, or it is too late for it."""
-        marks = dict.fromkeys(("fence", "leader", "write"))
-        least = cut + self.dice.uniform(*CUT_MIN_S)
+    async def watch_partition(self, cut, leader, victim, rest):
+        """Wait for all expected events, up to ROUND_MAX_S, and return their times."""
+        times = dict.fromkeys(("fence", "leader", "write"))
+        least = cut + self.rng.uniform(*PARTITION_MIN_S)
 
         def seen():
-            if marks["fence"] is None:
-                marks["fence"] = self.flights[victim.host].first(cut, "state",
+            if times["fence"] is None:
+                times["fence"] = self.flights[victim.host].first(cut, "state",
                                                                         to="fenced")
-            if marks["leader"] is None and leader is victim:
-                marks["leader"] = self.elected(rest, cut)
-            since = marks["leader"] if leader is victim else cut
-            if marks["write"] is None and since is not None:
-                marks["write"] = self.written(rest, cut, since)
-            refusals = self.refusals(victim, marks["fence"])
-            return (marks["fence"] and marks["write"] and len(refusals) >= REFUSALS_MIN
+            if times["leader"] is None and leader is victim:
+                times["leader"] = self.elected(rest, cut)
+            since = times["leader"] if leader is victim else cut
+            if times["write"] is None and since is not None:
+                times["write"] = self.written(rest, cut, since)
+            refusals = self.refusals(victim, times["fence"])
+            return (times["fence"] and times["write"] and len(refusals) >= REFUSALS_MIN
                     and boottime() > least)
 
         await until(seen, ROUND_MAX_S)
-        marks["lost"] = earliest(
+        times["lost"] = earliest(
             flight.first(cut, "member", up=0) for flight in self.flights.values())
-        marks["refusals"] = self.refusals(victim, marks["fence"])
-        return marks
+        times["refusals"] = self.refusals(victim, times["fence"])
+        return times
 
     def elected(self, rest, cut):
         """When one of the majority first knew of a leader among them."""
@@ -250,7 +235,7 @@ class Drill:
                         for node in rest for name in names)
 
     def written(self, rest, cut, since):
-        """When the majority first acknowledged a write that no leader before could have."""
+        """Return when the majority first acknowledged a write committed after the partition."""
         for event in events_since(self.load.events, since):
             if event.verb == "write" and event.outcome == "ok" and event.node in rest and (
                     event.since >= cut or event.until > since > cut):
@@ -264,20 +249,20 @@ class Drill:
         return [event.until - event.since for event in events_since(self.load.events, fence)
                 if event.node is victim and event.outcome == "refused" and event.since >= fence]
 
-    def measure(self, cut, healed, marks, is_leader):
+    def measure(self, cut, healed, times, is_leader):
         def ms(later, earlier):
             return None if None in (later, earlier) else round((later - earlier) * 1000, 1)
 
         measured = {
-            "detection": ms(marks["lost"], cut),
-            "fence": ms(marks["fence"], cut),
-            "take_over" if is_leader else "write_gap": ms(marks["write"], cut),
-            "in_sync": ms(marks["back"], healed),
+            "detection": ms(times["lost"], cut),
+            "fence": ms(times["fence"], cut),
+            "take_over" if is_leader else "write_gap": ms(times["write"], cut),
+            "in_sync": ms(times["back"], healed),
             "cut": ms(healed, cut),
         }
         if is_leader:
-            measured["margin"] = ms(marks["leader"], marks["fence"])
-        measured["refusals"] = [round(s * 1000, 1) for s in marks["refusals"]]
+            measured["margin"] = ms(times["leader"], times["fence"])
+        measured["refusals"] = [round(s * 1000, 1) for s in times["refusals"]]
         return measured
 
 
@@ -285,19 +270,19 @@ def one_line(measured):
     words = [f"{name} {value:.0f}" for name, value in measured.items()
              if name in FIGURES and value is not None]
     role = "leader  " if measured["leader"] else "follower"
-    return (f"round {measured['round']:3}: {role} cut off for {measured['cut'] / 1000:.1f} s, ms: "
+    return (f"round {measured['round']:3}: {role} isolated for {measured['cut'] / 1000:.1f} s, ms: "
             + ", ".join(words))
 
 
 def table(result):
-    """The figures as lines for a person."""
+    """Format the statistics as a table."""
     lines = [f"{'figure':<10} {'n':>5} {'min':>8} {'p50':>8} {'p99':>8} {'max':>8}   meaning"]
     for name, figures in result["figures"].items():
         numbers = " ".join("       -" if figures[column] is None else f"{figures[column]:8.1f}"
                            for column in ("min", "p50", "p99", "max"))
         lines.append(f"{name:<10} {figures['n']:>5} {numbers}   {FIGURES[name]}")
     if result["kills"]:
-        lines.append(f"kills {result['kills']}, of these told by the system there "
+        lines.append(f"kills {result['kills']}, detected without a timeout "
                      f"{result['evident']}")
     lines.append(f"acknowledged writes {result['acknowledged']}, reads {result['reads']}; "
                  f"lost {result['lost']}, stale {result['stale']}, "
@@ -306,16 +291,16 @@ def table(result):
 
 
 async def drill(lab, options):
-    """Start the cluster, the load, cut, and gather the result."""
+    """Run all rounds under load and return the results."""
     load = Load(lab)
     work = Drill(lab, load, options.seed)
     if await work.settled(HEAL_MAX_S) is None:
         raise AssertionError("the cluster did not start to serve")
     await load.begin()
-    load.given_up += options.streams  # a session each, which are none of the load's
+    load.given_up += options.streams  # each stream has a session that the load did not create
     before = await work.election_ms()
     with Streams(lab, options.streams) if options.streams else contextlib.nullcontext():
-        await work.calm(before)
+        await work.wait_election_timeout(before)
         await work.run(options.cuts)
         await work.kill(options.kills)
     back = await work.settled(HEAL_MAX_S)
@@ -343,17 +328,17 @@ async def drill(lab, options):
 
 
 def linearizable(lab, load, options):
-    """Keep the clients' history, and what lincheck says about it."""
+    """Save the client history and check it with lincheck."""
     if not options.history:
         return None
     load.history.save(options.history)
-    good, said = lincheck(lab.build, options.history)
-    print(f"lincheck: {said}")
-    return {"ok": good, "verdict": said}
+    good, output = lincheck(lab.build, options.history)
+    print(f"lincheck: {output}")
+    return {"ok": good, "verdict": output}
 
 
 def verdict(result):
-    """What was unsafe or did not come back."""
+    """Return all safety violations and recovery failures."""
     found = result["broken_promises"] + result["problems"]
     margin = result["figures"]["margin"]["min"]
     if margin is not None and margin <= 0:
@@ -364,13 +349,13 @@ def verdict(result):
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description="Cut a cluster under load and measure.")
+    parser = argparse.ArgumentParser(description="Partition a cluster under load and measure its recovery.")
     parser.add_argument("--build", help="build directory with the programs (build/release)")
     parser.add_argument("--cuts", type=int, default=20)
-    parser.add_argument("--kills", type=int, default=0, help="then, `kill -9` of the leader")
+    parser.add_argument("--kills", type=int, default=0, help="leader kills after the partitions")
     parser.add_argument("--streams", type=int, default=0,
                         help="event streams of MCP clients that stay open meanwhile (erlmcp-bench)")
-    parser.add_argument("--history", help="file for the clients' history; lincheck judges it")
+    parser.add_argument("--history", help="file for the clients' history; lincheck verifies it")
     parser.add_argument("--json", help="file for the result as JSON")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--mode", choices=("bridge", "wire"), default="bridge")
@@ -383,10 +368,10 @@ def main():
     with Lab(3, mode=options.mode, build=options.build, seed=options.seed,
              keep=options.keep, ERLMCP_MCP_OPEN="true") as lab:
         if not lab.fabric.can_cut:
-            print("drill: this machine allows no network namespaces, so nothing can be cut",
+            print("drill: partitions require network namespaces, which are unavailable",
                   file=sys.stderr)
             return 1
-        print(f"drill: {options.cuts} cuts, {options.kills} kills, seed {options.seed}"
+        print(f"drill: {options.cuts} partitions, {options.kills} kills, seed {options.seed}"
               + (f", kept in {lab.directory}" if options.keep else ""), flush=True)
         lab.start()
         result = asyncio.run(drill(lab, options))

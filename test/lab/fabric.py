@@ -1,6 +1,6 @@
-"""The networks of the lab: a bridge, a cable with faults, or plain loopback addresses.
+"""Lab networks: a kernel bridge, a fault-injecting switch, or plain loopback addresses.
 
-   Bridge                                         Cable (class Wire)
+   Bridge                                         Wire
 
    lab-PID-1      lab-PID-2      lab-PID-3        lab-PID-1   lab-PID-2   lab-PID-3
     eth0           eth0           eth0             eth0 (TAP)  eth0 (TAP)  eth0 (TAP)
@@ -11,15 +11,15 @@
    |  lab-PID-0                         |          eth0 (TAP) 10.77.0.254
    --------------------------------------          lab-PID-0  (the observer)
 
-A bridge may have IPv6, alone or beside that: fd77::1 to fd77::3. Then hosts have names.
+A bridge can also be IPv6-only or dual-stack (fd77::1 to fd77::3). Nodes then use host names.
 
-A cut is silent: frames vanish, no reset, no ICMP, and neighbours are permanent, so that nobody
-learns of it but by silence. The observer reaches every host whatever is cut between hosts.
-On the bridge, cuts are pairs in an nftables set of its forward hook; one command changes any
+A partition drops frames without a reset or ICMP error, and neighbor entries are permanent, so it
+can only be detected by timeout. The observer can always reach every host. On the bridge,
+partitions are port pairs in an nftables set on the forward hook, so one command changes any
 number of them at once.
 
-Everything lives in network namespaces of our own, whose names carry our process id; children
-die with us, and what a killed run left behind is swept away by the next one.
+Namespace names include the lab's process ID. Child processes exit with the lab, and each run
+removes the namespaces left behind by killed runs.
 """
 
 import atexit
@@ -39,11 +39,11 @@ PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def run(*words, check=True, stdin=None, timeout=90):
+def run(*args, check=True, stdin=None, timeout=90):
     """Run a command to its end and return its output."""
-    done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=timeout)
+    done = subprocess.run(args, input=stdin, capture_output=True, text=True, timeout=timeout)
     if check and done.returncode != 0:
-        raise RuntimeError(f"{' '.join(words)}: {(done.stderr or done.stdout).strip()}")
+        raise RuntimeError(f"{' '.join(args)}: {(done.stderr or done.stdout).strip()}")
     return done.stdout
 
 
@@ -54,12 +54,12 @@ def die_with_parent():
 
 def namespaces():
     """Names of the network namespaces that labs made."""
-    words = run("ip", "netns", "list", check=False).split()
-    return [word for word in words if re.fullmatch(r"lab-\d+-\d+", word)]
+    args = run("ip", "netns", "list", check=False).split()
+    return [word for word in args if re.fullmatch(r"lab-\d+-\d+", word)]
 
 
 def delete_namespace(name):
-    """End what runs in a namespace of ours, then remove it."""
+    """Kill the processes in a lab namespace and remove it."""
     for pid in run("ip", "netns", "pids", name, check=False).split():
         try:
             os.kill(int(pid), signal.SIGKILL)
@@ -70,7 +70,7 @@ def delete_namespace(name):
 
 
 def sweep():
-    """Remove what runs that were killed left behind: namespaces of processes that are gone."""
+    """Remove the namespaces of labs that are no longer running."""
     for name in namespaces():
         if not os.path.exists(f"/proc/{name.split('-')[1]}"):
             delete_namespace(name)
@@ -84,15 +84,15 @@ def why_no_namespaces():
     try:
         run("ip", "netns", "add", probe)
         run("ip", "netns", "exec", probe, "ip", "link", "set", "lo", "up")
-    except (RuntimeError, OSError) as why:
-        return str(why)
+    except (RuntimeError, OSError) as reason:
+        return str(reason)
     finally:
         run("ip", "netns", "delete", probe, check=False)
     return None
 
 
 class Fabric:
-    """What the networks have in common: one namespace per host, cleaned up at the end.
+    """Base class of the networks: one namespace per host, cleaned up at the end.
 
     Hosts have numbers from 1; 0 is the observer.
     """
@@ -111,7 +111,7 @@ class Fabric:
         return f"lab-{os.getpid()}-{host}"
 
     def addresses(self, host):
-        """One of each kind, with the length of its network."""
+        """Return (address, prefix length) for each IP version."""
         return [(NETS[kind][0] + str(host or OBSERVER), NETS[kind][1]) for kind in self.kinds]
 
     def address(self, host):
@@ -124,24 +124,24 @@ class Fabric:
         return f"erlmcp@{self.address(host) if self.kinds == (4,) else self.host_name(host)}"
 
     def host_name(self, host):
-        """Known where a host may have IPv6."""
+        """Return the host name, which resolves only on networks with IPv6."""
         return f"host{host}.lab"
 
-    def write_names(self, host):
-        """What `ip netns exec` shows as /etc/hosts there."""
-        place = f"/etc/netns/{self.namespace(host)}"
-        os.makedirs(place, exist_ok=True)
-        with open(f"{place}/hosts", "w", encoding="ascii") as file:
+    def write_hosts_file(self, host):
+        """Write the file that `ip netns exec` mounts as /etc/hosts."""
+        directory = f"/etc/netns/{self.namespace(host)}"
+        os.makedirs(directory, exist_ok=True)
+        with open(f"{directory}/hosts", "w", encoding="ascii") as file:
             file.write("127.0.0.1 localhost\n::1 localhost\n")
             for other in self.hosts():
                 file.writelines(f"{address} {self.host_name(other)}\n" for address, _ in self.addresses(other))
 
-    def command(self, host, *words):
-        """The words that run a command on a host."""
-        return ["ip", "netns", "exec", self.namespace(host), *words]
+    def command(self, host, *args):
+        """Return the command line that runs args on a host."""
+        return ["ip", "netns", "exec", self.namespace(host), *args]
 
-    def on(self, host, *words, **options):
-        return run(*self.command(host, *words), **options)
+    def on(self, host, *args, **options):
+        return run(*self.command(host, *args), **options)
 
     def hosts(self):
         return range(1, self.n_hosts + 1)
@@ -150,11 +150,11 @@ class Fabric:
         run("ip", "netns", "add", self.namespace(host))
         self.on(host, "sysctl", "-qw", f"net.ipv6.conf.all.disable_ipv6={int(6 not in self.kinds)}")
         if 6 in self.kinds:
-            self.write_names(host)
+            self.write_hosts_file(host)
         self.on(host, "ip", "link", "set", "lo", "up")
 
     def set_up_device(self, host, device="eth0"):
-        """Address and permanent neighbours of a host."""
+        """Configure a host's addresses and permanent neighbor entries."""
         self.on(host, "ip", "link", "set", device, "address", self.mac(host), "up")
         for address, length in self.addresses(host):
             self.on(host, "ip", "address", "replace", f"{address}/{length}", "dev", device,
@@ -172,7 +172,7 @@ class Fabric:
         for host in range(self.n_hosts + 1):
             delete_namespace(self.namespace(host))
 
-    # Silent faults, told by each fabric itself: sets of (from, to).
+    # Partitions that drop packets, implemented by subclasses. Pairs are (source, destination).
 
     def cut(self, pairs):
         raise NotImplementedError
@@ -180,10 +180,10 @@ class Fabric:
     def heal(self):
         raise NotImplementedError
 
-    # Noisy faults, the same for all.
+    # Faults common to all networks.
 
     def refuse(self, a, b):
-        """A cut with a noise: both hosts answer each other's TCP with resets."""
+        """Make two hosts reject each other's TCP packets with resets."""
         for host, other in ((a, b), (b, a)):
             peer = self.address(other)
             self.on(host, "nft", "-f", "-", stdin=f"""
@@ -195,7 +195,7 @@ class Fabric:
                 """)
 
     def drop_large(self, a, b):
-        """A path with a small MTU that tells nobody: full packets from a never reach b."""
+        """Simulate an MTU black hole: drop full-size packets from a to b."""
         self.on(b, "nft", "-f", "-", stdin=f"""
             add table inet lab
             add chain inet lab in {{ type filter hook input priority 0; }}
@@ -203,7 +203,7 @@ class Fabric:
             """)
 
     def drop_kind(self, kind):
-        """Nothing of IPv4, or of IPv6, reaches any host."""
+        """Drop all incoming packets of one IP version (4 or 6) on every host."""
         for host in self.hosts():
             self.on(host, "nft", "-f", "-", stdin=f"""
                 add table inet lab
@@ -217,7 +217,7 @@ class Fabric:
             self.on(host, "nft", "delete", "table", "inet", "lab", check=False)
 
     def interface(self, host, up):
-        """Take a host's interface down, or up again with its neighbours."""
+        """Take a host's interface down, or up again with its neighbors."""
         if up:
             self.set_up_device(host)
         else:
@@ -235,7 +235,7 @@ class Fabric:
 
 
 class Bridge(Fabric):
-    """Real Ethernet pairs on a kernel bridge; cuts at once, no loss or delay."""
+    """veth pairs on a kernel bridge. Supports partitions, but not loss or delay."""
 
     def __init__(self, n_hosts, kinds=(4,)):
         super().__init__(n_hosts, kinds)
@@ -269,13 +269,13 @@ class Bridge(Fabric):
         self.on(0, "nft", "flush", "set", "bridge", "lab", "cut")
 
     def dropped(self):
-        """Frames that cuts have swallowed so far."""
+        """Return the number of frames dropped by partitions."""
         rules = self.on(0, "nft", "list", "chain", "bridge", "lab", "forward")
         return int(re.search(r"counter packets (\d+)", rules).group(1))
 
 
 class Wire(Fabric):
-    """TAP devices on the process wire, which can do everything a bad network does."""
+    """TAP devices connected by wire.c, which injects loss, delay, duplication and reordering."""
 
     can_shape = True
 
@@ -298,14 +298,14 @@ class Wire(Fabric):
         return host or self.n_hosts + 1
 
     def tell(self, commands):
-        """Send commands as one piece, so that they take effect together; return the answers."""
+        """Send commands in one write, so that they take effect together. Return the replies."""
         self.process.stdin.write("".join(command + "\n" for command in commands))
         self.process.stdin.flush()
-        answers = [self.process.stdout.readline().strip() for _ in commands]
-        for command, answer in zip(commands, answers):
-            if not answer.startswith("ok"):
-                raise RuntimeError(f"wire: {command}: {answer or 'gone'}")
-        return answers
+        replies = [self.process.stdout.readline().strip() for _ in commands]
+        for command, reply in zip(commands, replies):
+            if not reply.startswith("ok"):
+                raise RuntimeError(f"wire: {command}: {reply or 'exited'}")
+        return replies
 
     def cut(self, pairs):
         self.tell([f"cut {self.port(a)} {self.port(b)}" for a, b in pairs])
@@ -324,14 +324,14 @@ class Wire(Fabric):
         self.tell([f"shape {self.port(a)} {self.port(b)} {text}" for a, b in pairs])
 
     def rate(self, pairs, kbit, queue):
-        """Let directions carry so many thousand bits a second, behind a queue of so many bytes."""
+        """Limit each direction to `kbit` kbit/s with a queue of `queue` bytes."""
         self.tell([f"rate {self.port(a)} {self.port(b)} {kbit} {queue}" for a, b in pairs])
 
     def count(self, a, b):
-        """What became of the frames of a direction, and the bytes of those that passed."""
-        words = self.tell([f"count {self.port(a)} {self.port(b)}"])[0].split()[1:]
+        """Return the frame counters and delivered bytes from a to b."""
+        args = self.tell([f"count {self.port(a)} {self.port(b)}"])[0].split()[1:]
         return dict(zip(("passed", "lost", "cut", "duplicated", "reordered", "bytes"),
-                        map(int, words)))
+                        map(int, args)))
 
     def close(self):
         if not self.closed and self.process:
@@ -345,16 +345,16 @@ class Loopback(Fabric):
 
     can_cut = False
 
-    def __init__(self, n_hosts, why):
+    def __init__(self, n_hosts, reason):
         self.n_hosts = n_hosts
         self.closed = False
-        self.net, self.taken = self.take_net()
-        print(f"lab: loopback addresses 127.0.{self.net}.1-{n_hosts}, no network cuts: "
-              f"namespaces are not available ({why})", file=sys.stderr)
+        self.net, self.taken = self.reserve_subnet()
+        print(f"lab: loopback addresses 127.0.{self.net}.1-{n_hosts}, no partitions: "
+              f"namespaces are not available ({reason})", file=sys.stderr)
 
     @staticmethod
-    def take_net():
-        """The first that no other lab has: each holds a socket in its own."""
+    def reserve_subnet():
+        """Reserve the first free subnet by binding a socket in it."""
         for net in range(1, 255):
             taken = socket.socket()
             try:
@@ -372,11 +372,11 @@ class Loopback(Fabric):
         lab = f"-{self.net}" if self.net > 1 else ""
         return f"erlmcp{host}{lab}@{self.address(host)}"
 
-    def command(self, host, *words):
-        return list(words)
+    def command(self, host, *args):
+        return list(args)
 
     def cut(self, pairs):
-        raise RuntimeError("loopback addresses cannot be cut from each other")
+        raise RuntimeError("loopback addresses cannot be partitioned")
 
     def heal(self):
         pass

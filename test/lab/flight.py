@@ -1,4 +1,4 @@
-"""Reads a node's flight recorder: what it decided, and when, on the clock that all nodes share."""
+"""Read a node's flight recorder. Timestamps are comparable across the nodes of a lab."""
 
 import bisect
 import json
@@ -6,7 +6,7 @@ import os
 
 
 class Flight:
-    """The records of one node, read on as they are written."""
+    """Follows the flight recorder of one node."""
 
     def __init__(self, data_directory):
         self.path = os.path.join(data_directory, "flight.log")
@@ -16,19 +16,19 @@ class Flight:
         self.offset = 0
 
     def refresh(self):
-        """Take in what was written since the last time."""
+        """Read the records appended since the previous call."""
         try:
             inode = os.stat(self.path).st_ino
         except FileNotFoundError:
             return
         if self.inode not in (None, inode):
-            # The two files took turns: the rest of the one we know is in the older one.
-            self.take(self.old_path)
+            # The log was rotated. Finish reading the old file first.
+            self.read_records(self.old_path)
             self.offset = 0
         self.inode = inode
-        self.take(self.path)
+        self.read_records(self.path)
 
-    def take(self, path):
+    def read_records(self, path):
         try:
             with open(path, "rb") as file:
                 file.seek(self.offset)
@@ -56,5 +56,5 @@ class Flight:
 
 
 def earliest(times):
-    """The least of some times that may be missing, or None."""
+    """Return the earliest time, ignoring None values, or None if there is none."""
     return min((time for time in times if time is not None), default=None)

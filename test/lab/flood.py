@@ -1,10 +1,9 @@
-"""Floods a port from one address, as a stranger without the cookie: a process of its own.
+"""Flood ports with unauthenticated connections from one address.
 
     flood.py NUMBER HOLD ADDRESS:PORT...
 
-Makes so many connections, as fast as it can. HOLD to each port at a time: nothing is said on them,
-and they are made anew when the other side closes them. HOLD 0: each is reset at once. Prints how
-long it took.
+Opens NUMBER connections as fast as possible. Keeps HOLD idle connections per port and replaces
+those that the server closes. If HOLD is 0, resets each immediately. Prints the elapsed seconds.
 """
 
 import errno
@@ -15,7 +14,7 @@ import struct
 import sys
 import time
 
-TRIED_AT_ONCE = 64  # between looks at what became of them
+BATCH_SIZE = 64  # connection attempts between polls
 RESET = struct.pack("ii", 1, 0)
 
 
@@ -30,33 +29,33 @@ class Port:
         self.made = 0
 
     def connect(self):
-        one = socket.socket()
-        one.setblocking(False)
-        if one.connect_ex(self.address) not in (0, errno.EINPROGRESS):
-            one.close()
+        sock = socket.socket()
+        sock.setblocking(False)
+        if sock.connect_ex(self.address) not in (0, errno.EINPROGRESS):
+            sock.close()
             return
-        self.selector.register(one, selectors.EVENT_READ, self)
+        self.selector.register(sock, selectors.EVENT_READ, self)
         self.held += 1
         self.made += 1
 
-    def dropped(self, one):
-        """The other side has said something: only its end matters."""
+    def on_readable(self, sock):
+        """Discard received data, and release the socket if the server closed it."""
         try:
-            if one.recv(4096):
+            if sock.recv(4096):
                 return
         except OSError:
             pass
-        self.selector.unregister(one)
-        one.close()
+        self.selector.unregister(sock)
+        sock.close()
         self.held -= 1
 
     def reset(self):
-        one = socket.socket()
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
-        one.settimeout(1)
-        if one.connect_ex(self.address) == 0:
+        sock = socket.socket()
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
+        sock.settimeout(1)
+        if sock.connect_ex(self.address) == 0:
             self.made += 1
-        one.close()
+        sock.close()
 
 
 def flood(number, hold, addresses):
@@ -64,18 +63,18 @@ def flood(number, hold, addresses):
     ports = [Port(address, selector) for address in addresses]
     while sum(port.made for port in ports) < number:
         for port in ports:
-            for _ in range(TRIED_AT_ONCE):
+            for _ in range(BATCH_SIZE):
                 if hold == 0:
                     port.reset()
                 elif port.held < hold:
                     port.connect()
         for key, _ in selector.select(0 if hold == 0 else 0.001):
-            key.data.dropped(key.fileobj)
+            key.data.on_readable(key.fileobj)
 
 
 if __name__ == "__main__":
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     since = time.monotonic()
     flood(int(sys.argv[1]), int(sys.argv[2]), sys.argv[3:])
     print(f"{time.monotonic() - since:.1f}")

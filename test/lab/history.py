@@ -1,4 +1,4 @@
-"""What the load's clients asked and were told, as a history for lincheck.
+"""Record client operations as a history for lincheck.
 
 The format is that of doc/internals/protocol/history.md.
 """
@@ -12,13 +12,13 @@ EXIT_OK = 0
 
 
 class History:
-    """Operations as they happen: note = begin(...), then end(note, ...) when there is an answer."""
+    """A log of operations. Call begin() on invocation and end() on success."""
 
     def __init__(self):
         self.operations = []
 
     def begin(self, process, f, key, value, since):
-        """An operation that was asked at a time; without an end its outcome stays unknown."""
+        """Record an invocation. Its outcome is unknown until end() is called."""
         operation = {"process": process, "f": f, "key": key, "value": value, "since": since,
                      "until": None}
         self.operations.append(operation)
@@ -26,20 +26,20 @@ class History:
 
     @staticmethod
     def end(operation, until):
-        """It was told yes."""
+        """Record that the operation succeeded."""
         operation["until"] = until
 
     def read(self, process, data, keys, since, until):
-        """One read of all keys is a read of each; what is not there is null."""
+        """Record a multi-key read as one read per key. Missing keys are null."""
         for key in keys:
             self.end(self.begin(f"{process} {key}", "read", key, data.get(key), since), until)
 
     def events(self):
-        """Events in order of time; at equal times questions come first."""
+        """Events in order of time; at equal times invocations come first."""
         events = []
         for operation in self.operations:
-            asked = None if operation["f"] == "read" else operation["value"]
-            events.append((operation["since"], 0, "invoke", asked, operation))
+            argument = None if operation["f"] == "read" else operation["value"]
+            events.append((operation["since"], 0, "invoke", argument, operation))
             if operation["until"] is not None:
                 events.append((operation["until"], 1, "ok", operation["value"], operation))
         events.sort(key=lambda event: event[:2])
@@ -57,7 +57,7 @@ class History:
 
 
 def lincheck(build, path):
-    """(no violation, what lincheck says about the history in a file)."""
+    """Run lincheck on a history file and return (passed, output)."""
     done = subprocess.run([os.path.join(build, "sim", "lin", "lincheck"), path],
                           capture_output=True, text=True, timeout=LINCHECK_MAX_S, check=False)
     return done.returncode == EXIT_OK, (done.stdout + done.stderr).strip()

@@ -1,15 +1,15 @@
-"""Nodes die under official MCP clients, again and again:
+"""Repeatedly kill nodes while official MCP clients make calls.
 
     kills.py [--kills N] [--clients N] [--balancer nginx] [--build DIR]
     kills.py --requirements 2025-11-25 [--balancer nginx] [--build DIR]
     kills.py --again N [--build DIR]
     kills.py --servers [--kills N] [--clients N] [--balancer nginx] [--build DIR]
 
-Behind HAProxy or nginx, as deploy/balancers has them; the last one behind a balancer that only passes bytes on.
-The first form fails when a client that called what only reads saw an error, or when anything that
-changes something ran twice. The second one runs the official conformance suite meanwhile. The third one kills the node of a
-slow call that reads, N times, and tells how long it took until another node had begun it anew. The last one has well-known
-MCP servers from npm behind the nodes, of which one is killed every ten seconds, and compares each answer with the server's own.
+Clients connect through HAProxy or nginx (deploy/balancers), or through balancer.py with --again.
+By default, the run fails if a read-only call returned an error or a mutating call ran twice.
+--requirements runs the official conformance suite during the kills. --again kills the owner of a
+slow read-only call N times and reports the takeover time. --servers uses upstreams from npm, kills
+a node every ten seconds, and compares each response with that of a direct call.
 """
 
 import argparse
@@ -30,12 +30,12 @@ from test_gateway import Gateway
 
 import real_servers
 
-PAUSE_S = 9  # and one until calls are under way at any moment
+PAUSE_S = 9  # kill_one() adds about one second
 
 
 def kill_one(lab):
     victim = random.choice(lab.nodes)
-    time.sleep(random.uniform(0.5, 1.5))  # calls are under way at any moment
+    time.sleep(random.uniform(0.5, 1.5))  # vary the timing relative to calls in flight
     victim.kill9()
     victim.start()
     lab.wait_serving()
@@ -60,14 +60,14 @@ def run(build, balancer, kills, clients):
     return counts, twice
 
 
-def serve_others(balancer, kills, clients):
-    """Servers of others, whose answers are known. Returns what clients saw."""
-    with tempfile.TemporaryDirectory() as folder:
-        os.mkdir(os.path.join(folder, "empty"))
-        entries = real_servers.servers(folder)
-        expected = os.path.join(folder, "expected.json")
+def run_with_upstreams(balancer, kills, clients):
+    """Kill nodes in front of third-party upstreams and return the clients' counters."""
+    with tempfile.TemporaryDirectory() as directory:
+        os.mkdir(os.path.join(directory, "empty"))
+        entries = real_servers.servers(directory)
+        expected = os.path.join(directory, "expected.json")
         with open(expected, "w", encoding="utf-8") as file:
-            json.dump(real_servers.answers(folder, entries), file)
+            json.dump(real_servers.answers(directory, entries), file)
         with Gateway(3, **entries).serve(*entries) as lab, balanced(lab, balancer) as url, subprocess.Popen(
                 [NODE, "load.mjs", url, str(clients), expected, "--negotiate"], cwd=CLIENTS, text=True, stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE) as load:
@@ -81,30 +81,30 @@ def serve_others(balancer, kills, clients):
 
 
 def conform(build, balancer, requirements):
-    """The official suite while nodes die. Returns its exit code."""
+    """Run the conformance suite while killing nodes and return its exit code."""
     kills = 0
-    wrong = []
+    failures = []
     with Tools(build=build, tools=FIXTURES) as lab, balanced(lab, balancer) as url, \
-            tempfile.TemporaryFile("w+") as said:
+            tempfile.TemporaryFile("w+") as output:
         with subprocess.Popen([NODE, SUITE, "server", "--url", url.replace("127.0.0.1", "localhost"),
-                               "--requirements", requirements, "-o", lab.directory], stdout=said) as suite:
+                               "--requirements", requirements, "-o", lab.directory], stdout=output) as suite:
             while suite.poll() is None:
                 kill_one(lab)
                 kills += 1
-        said.seek(0)
-        text = said.read()
+        output.seek(0)
+        text = output.read()
         for path in glob.glob(os.path.join(lab.directory, "**", "checks.json"), recursive=True):
             with open(path, encoding="utf-8") as file:
-                wrong += [(os.path.basename(os.path.dirname(path)), check) for check in json.load(file)
+                failures += [(os.path.basename(os.path.dirname(path)), check) for check in json.load(file)
                           if check["status"] == "FAILURE"]
     print(text[text.find("=== SUMMARY"):])
-    for scenario, check in wrong:
+    for scenario, check in failures:
         print(f"{scenario}: {check['id']}: {check.get('errorMessage')}\n    {check.get('details')}")
     print(f"{kills} kills meanwhile")
     return suite.returncode
 
 
-def begin_again(build, kills):
+def measure_takeover(build, kills):
     """Milliseconds from each kill to the start of the second run."""
     with Tools(build=build) as lab:
         clients = [Client(version, lab.url) for version in ("v1", "v2")]
@@ -117,7 +117,7 @@ def begin_again(build, kills):
             victim.kill9()
             since = time.monotonic()
             while not any(node.children() for node in others):
-                assert time.monotonic() < since + 30, "nobody goes on"
+                assert time.monotonic() < since + 30, "no node took over the call"
             yield (time.monotonic() - since) * 1000
             assert client.text(call) == "done"
             victim.start()
@@ -139,21 +139,21 @@ def main():
     if options.requirements:
         sys.exit(conform(options.build, options.balancer, options.requirements))
     if options.again:
-        times = sorted(begin_again(options.build, options.again))
-        print(f"{len(times)} kills: begun again after {times[len(times) // 2]:.0f} ms (p50), {times[-1]:.0f} ms at worst")
+        times = sorted(measure_takeover(options.build, options.again))
+        print(f"{len(times)} kills: takeover after {times[len(times) // 2]:.0f} ms (p50), {times[-1]:.0f} ms at worst")
         return
     if options.servers:
         os.environ["LAB_BUILD"] = build_directory(options.build)
-        counts = serve_others(options.balancer, options.kills, options.clients)
+        counts = run_with_upstreams(options.balancer, options.kills, options.clients)
         print(*counts["errors"], sep="\n")
-        print(f"{options.kills} kills, {options.clients} clients: {counts['known']} calls answered as by the server itself, "
-              f"{counts['anew']} of them after it began anew, {len(counts['errors'])} errors; longest {counts['longest']} ms")
+        print(f"{options.kills} kills, {options.clients} clients: {counts['known']} responses matched a direct call, "
+              f"{counts['anew']} of them after an upstream restart, {len(counts['errors'])} errors; longest {counts['longest']} ms")
         sys.exit(bool(counts["errors"]))
     counts, twice = run(options.build, options.balancer, options.kills, options.clients)
     for error in counts["errors"] + counts["failed"]:
         print(error)
-    print(f"{options.kills} kills, {options.clients} clients: {counts['slow']} calls that read, {counts['greet']} that ask, "
-          f"{len(counts['errors'])} errors; {counts['write']} that write, {counts['unknown']} with an unknown "
+    print(f"{options.kills} kills, {options.clients} clients: {counts['slow']} read-only calls, {counts['greet']} with elicitation, "
+          f"{len(counts['errors'])} errors; {counts['write']} mutating, {counts['unknown']} with an unknown "
           f"outcome, {len(counts['failed'])} errors; longest {counts['longest']} ms; run twice: {len(twice)}")
     sys.exit(1 if counts["errors"] or twice else 0)
 

@@ -1,4 +1,4 @@
-"""The lab's vocabulary: clusters of real nodes on real, breakable networks.
+"""Test harness that runs clusters of real nodes and injects network faults.
 
     with Lab(3) as lab:                          # or Lab(3, mode="wire", seed=7)
         lab.start()
@@ -9,8 +9,8 @@
         lab.heal()
         lab.wait_serving()
 
-The networks and their drawings are in fabric.py. Nothing here sleeps for a fixed time: conditions
-are awaited with a bound, and a condition that does not come true fails with what it was about.
+See fabric.py for the network topologies. Wait for conditions with a timeout instead of sleeping.
+A wait that times out fails with the description of its condition.
 """
 
 import json
@@ -28,13 +28,13 @@ import tap
 
 COOKIE = "lab-cookie"
 POLL_S = 0.01
-PATIENCE_S = 90  # for what comes about in the end, on the busiest of machines: no promise, a bound
-LONG_S = 20  # a wait that a reader of the output should know of
+PATIENCE_S = 90  # default timeout, generous enough for a heavily loaded machine
+LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
 
 
 class NoAnswer(RuntimeError):
-    """A program could not be answered by the node: it is starting, stopping, or busy."""
+    """A command failed because the node is starting, stopping or busy."""
 
 
 def boottime():
@@ -43,8 +43,10 @@ def boottime():
 
 
 def wait_until(condition, timeout, what="the condition"):
-    """Await a condition; return its (true) value, or fail naming it. A node that does not answer
-    is one for which it is not true yet."""
+    """Poll a condition and return its first true value. On timeout, fail with `what`.
+
+    An unresponsive node counts as the condition being false.
+    """
     since = time.monotonic()
     end = since + timeout
     while True:
@@ -55,10 +57,10 @@ def wait_until(condition, timeout, what="the condition"):
                 if time.monotonic() > since + LONG_S:
                     print(f"# after {time.monotonic() - since:.0f} s: {what}", flush=True)
                 return value
-        except (NoAnswer, subprocess.TimeoutExpired) as why:
-            last = f" ({why})"
+        except (NoAnswer, subprocess.TimeoutExpired) as reason:
+            last = f" ({reason})"
         if time.monotonic() > end:
-            raise AssertionError(f"not within {timeout} s: {what}{last}")
+            raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
         time.sleep(POLL_S)
 
 
@@ -70,7 +72,7 @@ def build_directory(build=None):
 
 
 def make_directory():
-    """A directory for one lab; those of labs that were killed are removed on the way."""
+    """Create a lab directory, and remove those left behind by killed labs."""
     for name in os.listdir(tempfile.gettempdir()):
         owner = re.match(r"erlmcp-lab-(\d+)-", name)
         if owner and not os.path.exists(f"/proc/{owner.group(1)}"):
@@ -79,7 +81,7 @@ def make_directory():
 
 
 class Log:
-    """What a node has written, over all its lives."""
+    """A node's log output, across restarts."""
 
     def __init__(self, path):
         self.path = path
@@ -92,7 +94,7 @@ class Log:
             return ""
 
     def mark(self):
-        """A position: what is written from now on."""
+        """Return the current end of the log, for grep(since=...)."""
         return len(self.text())
 
     def grep(self, pattern, since=0):
@@ -110,7 +112,7 @@ class Node:
         self.data = os.path.join(lab.directory, f"data{host}")
         self.log = Log(os.path.join(lab.directory, f"node{host}.log"))
         self.settings = {}
-        self.release = "erlmcp"  # another program, as an operator who installs another release
+        self.release = "erlmcp"  # executable name; change it to simulate an upgrade
         self.process = None
         self.paused = False
 
@@ -118,7 +120,7 @@ class Node:
         return self.name
 
     def environment(self):
-        """What an operator would set for this node."""
+        """Return the node's environment variables."""
         names = [node.name for node in self.lab.nodes]
         return {**os.environ, "ERLMCP_NODE_NAME": self.name, "ERLANG_COOKIE": COOKIE,
                 "ERLMCP_SEED_NODES": ",".join(names), "ERLMCP_QUORUM_SIZE": str(len(names)),
@@ -128,11 +130,11 @@ class Node:
                 "PATH": self.lab.programs + ":" + os.environ["PATH"],
                 **self.lab.settings, **self.settings}
 
-    # Life and death
+    # Process lifecycle
 
     def start(self, under=()):
         """Start the process, under another program if given; does not wait for it to serve."""
-        assert not self.running(), f"{self} runs already"
+        assert not self.running(), f"{self} is already running"
         with open(self.log.path, "ab") as log:
             self.process = subprocess.Popen(
                 self.lab.fabric.command(self.host, *under, self.lab.program(self.release), "foreground"),
@@ -147,7 +149,7 @@ class Node:
         return self.process.pid
 
     def children(self):
-        """Programs that it runs now."""
+        """Return the PIDs of the node's child processes."""
         return subprocess.run(["pgrep", "-P", str(self.pid())], stdout=subprocess.PIPE, text=True,
                               check=False).stdout.split()
 
@@ -162,7 +164,7 @@ class Node:
         try:
             return self.process.wait(timeout)
         except subprocess.TimeoutExpired:
-            raise AssertionError(f"{self} did not end within {timeout} s") from None
+            raise AssertionError(f"{self} did not exit within {timeout} s") from None
 
     def stop(self, timeout=PATIENCE_S):
         """Ask the node to stop, as a service manager does; return its exit code."""
@@ -189,48 +191,47 @@ class Node:
         self.start()
 
     def wipe(self):
-        """Lose the disk (of a node that does not run)."""
-        assert not self.running(), f"{self} still runs"
+        """Delete the data directory of a stopped node."""
+        assert not self.running(), f"{self} is still running"
         shutil.rmtree(self.data, ignore_errors=True)
 
-    # Questions
+    # Commands and status
 
     def run(self, program, *arguments, timeout=PATIENCE_S):
-        """Run one of our programs on this node's host, as its operator: the finished process."""
+        """Run an erlmcp program on this node's host and return the CompletedProcess."""
         return subprocess.run(
             self.lab.fabric.command(self.host, self.lab.program(program), *arguments),
             capture_output=True, text=True, timeout=timeout, env=self.environment(), check=False)
 
     def shell(self, *words, timeout=PATIENCE_S, **settings):
-        """Run a script or another program there, with our programs in its PATH."""
+        """Run any command on this node's host, with the erlmcp programs in PATH."""
         return subprocess.run(self.lab.fabric.command(self.host, *words), capture_output=True,
                               text=True, timeout=timeout, check=False,
                               env={**self.environment(), **settings})
 
     def eval(self, expression, timeout=PATIENCE_S):
-        """The value that bin/erlmcp eval prints; fails with what it said on an error."""
+        """Return the output of `erlmcp eval`. Raises NoAnswer on failure."""
         done = self.run("erlmcp", "eval", expression, timeout=timeout)
         if done.returncode != 0:
             raise NoAnswer(f"{self}: eval {expression}: {(done.stderr or done.stdout).strip()}")
         return done.stdout.strip()
 
     def insist(self, expression, timeout=PATIENCE_S):
-        """The value, asked for again while the node refuses for want of a confirmed leader, which
-        a node may do at any time. For what may be evaluated twice."""
-        said = [""]
+        """Evaluate an idempotent expression, retrying while the node has no confirmed leader."""
+        output = [""]
 
         def answered():
-            said[0] = self.eval(expression)
-            return not NOT_SERVED.search(said[0])
+            output[0] = self.eval(expression)
+            return not NOT_SERVED.search(output[0])
         try:
-            wait_until(answered, timeout, f"{self} answers {expression}")
-        except AssertionError as why:
-            raise AssertionError(f"{why}; at last it said {said[0]}") from None
-        return said[0]
+            wait_until(answered, timeout, f"{self} evaluates {expression}")
+        except AssertionError as reason:
+            raise AssertionError(f"{reason}; last output: {output[0]}") from None
+        return output[0]
 
     def told(self, timeout=PATIENCE_S):
-        """Its status, which it gives in the end."""
-        return wait_until(self.status, timeout, f"{self} tells its status")
+        """Return the node's status, retrying until it responds."""
+        return wait_until(self.status, timeout, f"{self} reports its status")
 
     def status(self, timeout=15):
         """erlmcp-admin cluster status --json; {} when the node gives none."""
@@ -249,14 +250,14 @@ class Node:
         return self.state() in ("serving", "degraded")
 
     def summary(self):
-        """What became of it, on one line."""
+        """Describe the node's state in one line."""
         if not self.running():
             return f"{self}: " + ("was not started" if self.process is None
-                                  else f"ended with {self.process.returncode}")
+                                  else f"exited with {self.process.returncode}")
         status = {} if self.paused else self.status(timeout=5)
         seen = [member["name"] for member in status.get("members", []) if member.get("hears_us")]
-        return (f"{self}: {'paused' if self.paused else status.get('state', 'does not answer')}, "
-                f"leader {status.get('leader')}, hears {' '.join(seen)}, {status.get('why')}")
+        return (f"{self}: {'paused' if self.paused else status.get('state', 'unresponsive')}, "
+                f"leader {status.get('leader')}, reaches {' '.join(seen)}, {status.get('why')}")
 
     def rss_kib(self):
         """Resident memory."""
@@ -279,9 +280,9 @@ class Lab:
         self.catch_signals()
 
     def make_fabric(self, n_nodes, mode, seed):
-        why = "asked for" if mode == "loopback" else fabric.why_no_namespaces()
-        if why:
-            return fabric.Loopback(n_nodes, why)
+        reason = "loopback mode requested" if mode == "loopback" else fabric.why_no_namespaces()
+        if reason:
+            return fabric.Loopback(n_nodes, reason)
         if mode == "wire":
             return fabric.Wire(n_nodes, os.path.join(self.build, "test", "lab", "wire"), seed)
         assert mode == "bridge", f"no such mode: {mode}"
@@ -334,17 +335,17 @@ class Lab:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def show_logs(self, lines=50):
-        """Note the state of each node and the end of its log: what a failed story needs."""
+        """Add each node's state and last log lines to the failure diagnostics."""
         for node in self.nodes:
             tap.note(node.summary())
         for node in self.nodes:
             for line in node.log.text().splitlines()[-lines:]:
-                # The date is today's, the level mostly "info".
+                # Omit the date and the default level for brevity.
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 tap.note(f"{node.host}: {line}")
 
     def doors(self):
-        """One small program a node, by its path: runs a command on its host, as its operator."""
+        """Write a script per node that runs a command in its environment. Return the paths."""
         paths = []
         for node in self.nodes:
             path = os.path.join(self.directory, f"node{node.host}")
@@ -365,7 +366,7 @@ class Lab:
             node.start()
 
     def node(self, which):
-        """A node by itself, its number from 1, or its name."""
+        """Look up a node by object, 1-based number or name."""
         if isinstance(which, Node):
             return which
         if isinstance(which, int):
@@ -373,21 +374,21 @@ class Lab:
         return next(node for node in self.nodes if node.name == which)
 
     def others(self, *nodes):
-        apart = [self.node(node) for node in nodes]
-        return [node for node in self.nodes if node not in apart]
+        excluded = [self.node(node) for node in nodes]
+        return [node for node in self.nodes if node not in excluded]
 
     wait_until = staticmethod(wait_until)
 
     def wait_serving(self, *nodes, timeout=PATIENCE_S):
-        """Await that these nodes (default: all) serve, in one look at all of them."""
+        """Wait until these nodes (default: all) are serving or degraded in the same poll."""
         self.wait_states(nodes, ("serving", "degraded"), timeout)
 
     def wait_all_see_all(self, timeout=PATIENCE_S):
-        """Await that every node serves with every member in sight."""
+        """Wait until every node is serving and can reach every member."""
         self.wait_states((), ("serving",), timeout)
 
     def wait_states(self, nodes, wanted, timeout=PATIENCE_S):
-        """Await that each of these nodes (default: all) is in one of these states."""
+        """Wait until each of these nodes (default: all) is in one of these states."""
         nodes = [self.node(node) for node in nodes] or self.nodes
         states = {}
 
@@ -399,8 +400,8 @@ class Lab:
             return True
         try:
             wait_until(as_wanted, timeout, f"{nodes} {' or '.join(wanted)}")
-        except AssertionError as why:
-            raise AssertionError(f"{why}; at last {states}") from None
+        except AssertionError as reason:
+            raise AssertionError(f"{reason}; last states: {states}") from None
 
     def leader(self, timeout=PATIENCE_S, among=None):
         """The leader on which these nodes (default: those that run) agree."""
@@ -415,7 +416,7 @@ class Lab:
         """Some node that is not the leader."""
         return self.others(self.leader())[0]
 
-    # The network. All faults are silent unless said otherwise.
+    # Network faults. Packets are dropped silently unless stated otherwise.
 
     def between(self, side_a, side_b):
         """All directions between two sides, each a node or a list of nodes."""
@@ -424,11 +425,11 @@ class Lab:
         return pairs + [(b, a) for a, b in pairs]
 
     def cut(self, side_a, side_b):
-        """Nothing passes between two sides, in either direction."""
+        """Partition two sides in both directions."""
         self.fabric.cut(self.between(side_a, side_b))
 
     def cut_oneway(self, sender, receiver):
-        """What one node sends to another vanishes; the way back is whole."""
+        """Drop packets from sender to receiver only."""
         self.fabric.cut([(self.node(sender).host, self.node(receiver).host)])
 
     def isolate(self, *nodes):
@@ -436,11 +437,11 @@ class Lab:
         self.cut(list(nodes), self.others(*nodes))
 
     def heal(self):
-        """End all cuts, silent and noisy."""
+        """Heal all partitions that drop packets. Use accept() to undo refuse()."""
         self.fabric.heal()
 
     def refuse(self, a, b):
-        """A noisy cut: both answer each other with resets, until accept()."""
+        """Make two nodes reset each other's connections until accept() is called."""
         self.fabric.refuse(self.node(a).host, self.node(b).host)
 
     def accept(self):
@@ -460,10 +461,10 @@ class Lab:
         self.fabric.shape([(a, b) for a in hosts for b in hosts if a != b], **faults)
 
     def narrow(self, side_a, side_b, kbit, queue):
-        """Lines between two sides (wire mode): thousand bits a second, bytes of the queue."""
+        """Limit the links between two sides to `kbit` kbit/s and `queue` bytes (wire mode)."""
         self.fabric.rate(self.between(side_a, side_b), kbit, queue)
 
     @staticmethod
     def pass_time(seconds):
-        """Let the world turn: where the duration is the scenario, not a wait for something."""
+        """Sleep. Use only when the duration is part of the scenario."""
         time.sleep(seconds)

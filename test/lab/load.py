@@ -1,13 +1,12 @@
-"""A steady client load that knows what it was promised, and notices a broken promise.
+"""Generate steady client load and check its consistency guarantees.
 
-Writers count: each owns one key of a shared session and writes 1, 2, 3, ... to it, each value
-until it is acknowledged (with one request id, so that a retry takes effect once). Readers read
-the session through every node. Makers create sessions, each with one request id, until they are
-told its name. So these are broken promises:
+Each writer owns one key of a shared session and writes 1, 2, 3, ... to it. Readers read that
+session through every node, and other clients create sessions. Writes are retried with the same
+request ID until they are acknowledged. The violations are:
 
-  stale      a read that began after a value was acknowledged, or read, shows an older one
-  lost       at the end a key is behind what was acknowledged, or an acknowledged session is gone
-  duplicate  at the end there is a session that nobody was told of, or two makers got the same
+    stale      a read returned a value older than one acknowledged or read before it started
+    lost       an acknowledged value or session is missing at the end
+    duplicate  an unacknowledged session exists at the end, or two requests got the same session
 """
 
 import asyncio
@@ -20,7 +19,7 @@ from dataclasses import dataclass
 from control import Control, Gone
 from history import History
 
-TOLD_MAX_S = 90
+RETRY_TIMEOUT_S = 90
 POLL_S = 0.02
 KEY = re.compile(r'<<"(w\d+)">>\s*=>\s*(\d+)')
 NAME = re.compile(r'<<"([0-9a-f-]{8,})">>')
@@ -32,7 +31,7 @@ def boottime():
 
 
 class Promises:
-    """What clients may rely on, by key: the highest value acknowledged or read, over time."""
+    """Tracks the highest value acknowledged or read for each key, and records violations."""
 
     def __init__(self):
         self.times = {}
@@ -41,7 +40,7 @@ class Promises:
         self.sessions = {}
 
     def seen(self, key, value, now):
-        """From now on nobody may see less than this."""
+        """Record a lower bound for reads that start after `now`."""
         values = self.values.setdefault(key, [])
         if not values or value > values[-1]:
             values.append(value)
@@ -64,11 +63,11 @@ class Promises:
 
     def session_made(self, request, name):
         if name in self.sessions.values():
-            self.broken.append(("duplicate", f"{request} got {name}, which another one has"))
+            self.broken.append(("duplicate", f"{request} got {name}, which was already assigned"))
         self.sessions[request] = name
 
     def check_end(self, data, names, given_up, where):
-        """What a node shows when all is quiet."""
+        """Check a node's final state after the load has stopped."""
         for key, values in self.values.items():
             if data.get(key, 0) < values[-1]:
                 self.broken.append(("lost", f"{where}: {key} = {data.get(key, 0)}, "
@@ -78,7 +77,7 @@ class Promises:
             self.broken.append(("lost", f"{where}: session {name}"))
         extra = len(set(names) - made)
         if extra > given_up:
-            self.broken.append(("duplicate", f"{where}: {extra} sessions that nobody was told of"))
+            self.broken.append(("duplicate", f"{where}: {extra} unacknowledged sessions"))
 
     def count(self, kind):
         return sum(1 for what, _ in self.broken if what == kind)
@@ -86,7 +85,7 @@ class Promises:
 
 @dataclass
 class Event:
-    """One answer to a client."""
+    """One completed request."""
 
     node: object
     verb: str
@@ -116,10 +115,10 @@ class Load:
     async def begin(self):
         """Create the shared session and start all clients."""
         control = Control(self.lab.nodes[0].data)
-        answer = await self.told(control, "erlmcp_session:create(shared, #{request_id => "
+        reply = await self.eval_with_retries(control, "erlmcp_session:create(shared, #{request_id => "
                                           f'<<"{uuid.uuid4().hex}">>}}).')
         control.close()
-        self.session = NAME.search(answer).group(1)
+        self.session = NAME.search(reply).group(1)
         number = 0
         for node in self.lab.nodes:
             for _ in range(self.n_writers):
@@ -128,10 +127,10 @@ class Load:
                 self.tasks.append(asyncio.create_task(self.write(node, f"w{number}")))
             for n in range(self.n_readers):
                 self.tasks.append(asyncio.create_task(self.read(node, f"r{node.host}-{n}")))
-            self.tasks.append(asyncio.create_task(self.make(node)))
+            self.tasks.append(asyncio.create_task(self.create_sessions(node)))
 
     async def end(self):
-        """Let every client finish what it began, then look at what each node shows."""
+        """Wait for requests in flight, then check each node's final state."""
         self.stopping = True
         for result in await asyncio.gather(*self.tasks, return_exceptions=True):
             if isinstance(result, Exception):
@@ -139,12 +138,12 @@ class Load:
         for node in self.lab.nodes:
             control = Control(node.data)
             since = boottime()
-            data = self.data_of(await self.told(control, self.get()))
+            data = self.data_of(await self.eval_with_retries(control, self.get()))
             self.history.read(f"end{node.host}", data, self.keys, since, boottime())
             names, after = [], "first"
             while after != "done":
-                said = await self.told(control, f"erlmcp_session:list({after}).")
-                page, following = said.rsplit("]", 1)
+                output = await self.eval_with_retries(control, f"erlmcp_session:list({after}).")
+                page, following = output.rsplit("]", 1)
                 names += NAME.findall(page)
                 after = "done" if "done" in following else following.strip(",} \n")
             control.close()
@@ -152,46 +151,46 @@ class Load:
             self.promises.check_end(data, names, self.given_up, node.name)
 
     @staticmethod
-    async def told(control, expression):
-        """The answer, asked for again while the node has no confirmed leader for a moment."""
-        end = boottime() + TOLD_MAX_S
+    async def eval_with_retries(control, expression):
+        """Evaluate an expression, retrying errors such as a temporary lack of a leader."""
+        end = boottime() + RETRY_TIMEOUT_S
         while True:
             try:
-                answer = await control.eval(expression)
-            except (Gone, ValueError) as why:
-                answer = f"{{error,{why}"
-            if not answer.startswith("{error"):
-                return answer
-            assert boottime() < end, f"{expression}: {answer}"
+                reply = await control.eval(expression)
+            except (Gone, ValueError) as error:
+                reply = f"{{error,{error}"
+            if not reply.startswith("{error"):
+                return reply
+            assert boottime() < end, f"{expression}: {reply}"
             await asyncio.sleep(POLL_S)
 
     def get(self):
         return f'erlmcp_session:get(<<"{self.session}">>).'
 
     @staticmethod
-    def data_of(answer):
-        return {key: int(value) for key, value in KEY.findall(answer)}
+    def data_of(reply):
+        return {key: int(value) for key, value in KEY.findall(reply)}
 
-    async def ask(self, control, node, verb, expression):
-        """One question: (answer or None, time of asking); notes the event."""
+    async def attempt(self, control, node, verb, expression):
+        """Send one request and record it. Return (reply or None, start time)."""
         since = boottime()
-        answer = None
+        reply = None
         try:
-            answer = await control.eval(expression)
-            if answer.startswith("{error"):
-                outcome = "refused" if REFUSED.match(answer) else "unknown"
+            reply = await control.eval(expression)
+            if reply.startswith("{error"):
+                outcome = "refused" if REFUSED.match(reply) else "unknown"
             else:
                 outcome = "ok"
-        except Gone as why:
-            outcome, answer = ("unknown" if why.sent else "refused"), str(why)
-        except ValueError as why:
-            outcome, answer = "unknown", str(why)
+        except Gone as error:
+            outcome, reply = ("unknown" if error.sent else "refused"), str(error)
+        except ValueError as error:
+            outcome, reply = "unknown", str(error)
         if outcome != "ok":
-            kind = answer[:60]
+            kind = reply[:60]
             self.errors[kind] = self.errors.get(kind, 0) + 1
-            answer = None
+            reply = None
         self.events.append(Event(node, verb, since, boottime(), outcome))
-        return answer, since
+        return reply, since
 
     async def write(self, node, key):
         control = Control(node.data)
@@ -199,7 +198,7 @@ class Load:
         while not self.stopping:
             value += 1
             operation = self.history.begin(key, "write", key, value, boottime())
-            await self.insist(control, node, "write",
+            await self.retry_until_ok(control, node, "write",
                               f'erlmcp_session:put(<<"{self.session}">>, <<"{key}">>, {value}, '
                               f'#{{request_id => <<"{key}-{value}">>}}).')
             now = boottime()
@@ -211,38 +210,38 @@ class Load:
     async def read(self, node, name):
         control = Control(node.data)
         while not self.stopping:
-            answer, since = await self.ask(control, node, "read", self.get())
-            if answer is not None:
+            reply, since = await self.attempt(control, node, "read", self.get())
+            if reply is not None:
                 now = boottime()
-                data = self.data_of(answer)
+                data = self.data_of(reply)
                 self.promises.check_read(data, since, now, node.name)
                 self.history.read(name, data, self.keys, since, now)
             await asyncio.sleep(self.pace_s)
         control.close()
 
-    async def make(self, node):
+    async def create_sessions(self, node):
         control = Control(node.data)
         number = 0
         while not self.stopping:
             number += 1
             request = uuid.uuid4().hex
-            answer = await self.insist(
+            reply = await self.retry_until_ok(
                 control, node, "make",
                 f'erlmcp_session:create(x, #{{request_id => <<"{request}">>}}).')
-            self.promises.session_made(request, NAME.search(answer).group(1))
+            self.promises.session_made(request, NAME.search(reply).group(1))
             await asyncio.sleep(20 * self.pace_s)
         control.close()
 
-    async def insist(self, control, node, verb, expression):
-        """Ask until the answer is yes."""
+    async def retry_until_ok(self, control, node, verb, expression):
+        """Retry a request until it succeeds."""
         while True:
-            answer, _ = await self.ask(control, node, verb, expression)
-            if answer is not None:
-                return answer
+            reply, _ = await self.attempt(control, node, verb, expression)
+            if reply is not None:
+                return reply
             await asyncio.sleep(self.pace_s)
 
     def first(self, verb, nodes, outcome, since):
-        """The first answer of this kind to a question asked after a time, or None."""
+        """Return the first matching event that started at or after `since`, or None."""
         for event in events_since(self.events, since):
             if (event.verb == verb and event.node in nodes and event.outcome == outcome
                     and event.since >= since):

@@ -1,4 +1,4 @@
-"""Three nodes with tools, a balancer before them, and official clients: for the stories about MCP."""
+"""MCP test fixtures: three nodes with tools, a load balancer and the official clients."""
 
 import glob
 import json
@@ -17,7 +17,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 CLIENTS = os.path.join(os.path.dirname(HERE), "mcp")
 NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), "")
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
-FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # what the suite wants to find
+FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
 PORT = 8080
 TOOLS = {
     "slow": {"description": "Takes its time.", "annotations": {"readOnlyHint": True},
@@ -49,7 +49,7 @@ print("x" * arguments.get("bytes", 0) or "done")
 
 
 class Client:
-    """client.mjs: events come as they are said."""
+    """Drives an official SDK client through client.mjs and collects its events."""
 
     def __init__(self, version, *target, under=()):
         if not os.path.exists(NODE):
@@ -67,15 +67,15 @@ class Client:
         for line in self.process.stdout:
             self.events.put(json.loads(line))
 
-    def wait(self, wanted, timeout=60):
-        """The first event that is wanted, also of those that came before."""
+    def wait(self, predicate, timeout=60):
+        """Return the first matching event, including those already received."""
         for event in self.seen:
-            if wanted(event):
+            if predicate(event):
                 return event
         while True:
             event = self.events.get(timeout=timeout)
             self.seen.append(event)
-            if wanted(event):
+            if predicate(event):
                 return event
 
     def call(self, name, **arguments):
@@ -85,7 +85,7 @@ class Client:
         return self.calls
 
     def answer(self, **content):
-        """To the question that is open."""
+        """Accept the pending elicitation with this content."""
         self.process.stdin.write(json.dumps({"answer": {"action": "accept", "content": content}}) + "\n")
         self.process.stdin.flush()
 
@@ -94,7 +94,7 @@ class Client:
         self.process.stdin.flush()
 
     def tools(self):
-        """Names of all that it finds."""
+        """Return the names of all tools."""
         self.process.stdin.write(json.dumps({"list": True}) + "\n")
         self.process.stdin.flush()
         return self.wait(lambda event: "tools" in event)["tools"]
@@ -103,12 +103,12 @@ class Client:
         return self.wait(lambda event: event.get("call") == call and "progress" not in event)
 
     def text(self, call):
-        """What a call was answered, or its error."""
+        """Wait for a call and return its result text or error."""
         event = self.end(call)
         return event["result"]["content"][0]["text"] if "result" in event else event["error"]
 
     def answers(self, name, **arguments):
-        """Within some seconds?"""
+        """Return whether a call produces a result, with a five-second timeout."""
         call = self.call(name, **arguments)
         try:
             return "result" in self.wait(lambda event: event.get("call") == call and "progress" not in event, 5)
@@ -158,14 +158,14 @@ class Tools(Lab):
             return []
 
     def worker(self):
-        """The node that runs a program now."""
+        """Wait until a node is running a command tool and return that node."""
         def find():
             return next((node for node in self.nodes if node.running() and node.children()), None)
         return wait_until(find, 30, "a program runs")
 
 
 def conform(lab, requirements):
-    """The official suite, each of its requests at another node."""
+    """Run the official conformance suite, rotating its requests over the nodes."""
     if not os.path.exists(NODE):
         raise tap.Skip("the official conformance suite is not installed: tools/node-deps.sh")
     servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]

@@ -1,15 +1,16 @@
-"""MCP servers on standard input and output, good and bad: mcp_server.py KIND [FILE].
+"""A stdio MCP server with selectable behavior: mcp_server.py KIND [FILE].
 
-  good      remembers words, takes its time, asks, and gets another tool
-  writes    as good, and a tool of it writes lines to the file
-  notes     as good, notes each call in the file, and has a tool that logs
-  crosses   waits for both "slow" and "greet"; asks, and ends "slow" before it hears the answer, or at last if that came first
-  crashes   at each call
-  silent    never answers a call, and does not end when it is asked to
-  garbage   says nothing that MCP has
-  floods    talks without end
-  updates   has another version each time it starts
-  forks     has a child that outlives everything but a kill
+good      has tools that keep state, report progress, request input and add a tool
+writes    like good, with a tool that appends lines to FILE
+notes     like good, but records each call in FILE and has a tool that logs
+crosses   waits for both "slow" and "greet", then sends an elicitation; completes "slow"
+          during the elicitation, or last if "slow" arrived first
+crashes   exits on every call
+silent    never responds to a call and ignores SIGTERM
+garbage   writes output that is not JSON-RPC
+floods    sends log messages continuously
+updates   reports a different version on each start
+forks     starts a child that ignores SIGTERM and SIGHUP
 """
 
 import json
@@ -29,21 +30,21 @@ if KIND == "writes":
     TOOLS.append("write")
 words = []
 subscribed = []
-put_off = []  # lines that came while it waited for an answer
-held = {}  # ids of calls, by their names
+deferred = []  # lines received while waiting for an input response
+held = {}  # request IDs by tool name
 
 
-def say(**message):
+def send(**message):
     print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
 def end_slow():
-    say(id=held.pop("slow"), result={"content": [{"type": "text", "text": "done"}]})
+    send(id=held.pop("slow"), result={"content": [{"type": "text", "text": "done"}]})
 
 
-def ask(method, params):
-    """A question to the client; its answer."""
-    say(id="q", method=method, params=params)
+def request_input(method, params):
+    """Send a request to the client and return its result or error."""
+    send(id="q", method=method, params=params)
     if list(held) == ["greet", "slow"]:
         end_slow()
     while True:
@@ -51,11 +52,11 @@ def ask(method, params):
         message = json.loads(line)
         if message.get("id") == "q":
             return message.get("result", message.get("error"))
-        put_off.append(line)
+        deferred.append(line)
 
 
 def call(name, arguments, meta):
-    """The text that a tool says."""
+    """Run a tool and return its result text."""
     if KIND == "crashes":
         print("out of luck", file=sys.stderr, flush=True)
         os._exit(3)
@@ -66,7 +67,7 @@ def call(name, arguments, meta):
             file.write(name + "\n")
     if name == "look":
         for level in ("info", "error"):
-            say(method="notifications/message", params={"level": level, "data": "looked"})
+            send(method="notifications/message", params={"level": level, "data": "looked"})
     if name == "remember":
         words.append(arguments["word"])
         return " ".join(words)
@@ -75,20 +76,20 @@ def call(name, arguments, meta):
             file.write(arguments["line"] + "\n")
     if name == "slow":
         for step in range(1, 4):
-            say(method="notifications/progress",
+            send(method="notifications/progress",
                 params={"progressToken": meta["progressToken"], "progress": step, "total": 3, "message": str(os.getpid())})
             time.sleep(0.1)
     if name == "greet":
-        answer = ask("elicitation/create", {"message": "Who are you?", "requestedSchema": {
+        answer = request_input("elicitation/create", {"message": "Who are you?", "requestedSchema": {
             "type": "object", "properties": {"name": {"type": "string"}}}})
         return "Hello, " + answer.get("content", {}).get("name", str(answer))
     if name == "grow":
         TOOLS.append("grown")
-        say(method="notifications/tools/list_changed")
+        send(method="notifications/tools/list_changed")
     if name == "folders":
-        return json.dumps(ask("roots/list", {}))
+        return json.dumps(request_input("roots/list", {}))
     for uri in subscribed:
-        say(method="notifications/resources/updated", params={"uri": uri})
+        send(method="notifications/resources/updated", params={"uri": uri})
     return "done"
 
 
@@ -112,7 +113,7 @@ def answer(method, params):
 def flood():
     while True:
         print("talk", file=sys.stderr)
-        say(method="notifications/message", params={"level": "info", "data": "x" * 1000})
+        send(method="notifications/message", params={"level": "info", "data": "x" * 1000})
 
 
 def main():
@@ -124,18 +125,18 @@ def main():
         threading.Thread(target=flood, daemon=True).start()
     while KIND == "garbage":
         print("All is well.")
-    while line := put_off.pop(0) if put_off else sys.stdin.readline():
+    while line := deferred.pop(0) if deferred else sys.stdin.readline():
         message = json.loads(line)
         if KIND == "crosses" and message.get("method") == "tools/call":
             held[message["params"]["name"]] = message["id"]
-            say(method="notifications/progress", params={"progressToken": message["params"]["_meta"]["progressToken"], "progress": 1})
+            send(method="notifications/progress", params={"progressToken": message["params"]["_meta"]["progressToken"], "progress": 1})
             if len(held) == 2:
-                say(id=held["greet"], result=answer("tools/call", {"name": "greet", "_meta": {}}))
+                send(id=held["greet"], result=answer("tools/call", {"name": "greet", "_meta": {}}))
                 if "slow" in held:
                     end_slow()
                 held.clear()
         elif "id" in message and "method" in message:
-            say(id=message["id"], result=answer(message["method"], message.get("params", {})))
+            send(id=message["id"], result=answer(message["method"], message.get("params", {})))
     if KIND == "silent":
         signal.pause()
 

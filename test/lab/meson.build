@@ -3,9 +3,9 @@ wire_exe = executable('wire', 'wire.c', include_directories: src_inc)
 writer_exe = executable('writer', 'writer.c', files('../support/disk_node.c'), dependencies: consensus_dep,
   include_directories: [src_inc, test_inc])
 
-# A made-up next release, which takes another version of the state: its own file comes first.
+# A simulated next release with a newer state version. next_release.c overrides the library's symbols.
 next_exe = executable('erlmcp-next', erlmcp_src, 'next_release.c', dependencies: erlmcp_deps, include_directories: src_inc)
-# A node with one path more on its HTTP port: the same trick.
+# A node with an additional HTTP route, linked the same way.
 events_exe = executable('erlmcp-events', erlmcp_src, 'events.c', dependencies: erlmcp_deps, include_directories: src_inc)
 freeze_exe = executable('freeze', 'freeze.c')
 executable('small_server', 'small_server.c')
@@ -80,6 +80,6 @@ test('short drill', python, args: [files('drill.py'), '--cuts', '4', '--kills', 
 test('one kill with upstream servers', python, args: [files('kills.py'), '--servers', '--kills', '1', '--clients', '4'],
   suite: 'area-load', env: lab_env, is_parallel: false, timeout: 100)
 
-# The drill's own checker needs nothing.
+# The tests of the drill's checker need no nodes or namespaces.
 test('drill checker', python, args: files('test_load.py'), suite: ['unit', 'lab-unit'],
   protocol: 'tap', env: {'PYTHONDONTWRITEBYTECODE': '1'})

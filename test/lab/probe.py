@@ -3,9 +3,9 @@
     probe.py sink ADDRESS            UDP: print the number of each packet as it arrives
     probe.py send ADDRESS N MS       UDP: send N numbered packets, one every MS milliseconds
     probe.py end ADDRESS             UDP: send a last packet, number END
-    probe.py echo ADDRESS            TCP: answer each line with itself
+    probe.py echo ADDRESS            TCP: echo each line
     probe.py talk ADDRESS            TCP: connect, then send each line of standard input and
-                                     print the answer, or the error that ended the talk
+                                     print the reply, or the error that ended the connection
 """
 
 import socket
@@ -14,7 +14,7 @@ import time
 
 PORT = 4000
 END = 999999999
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
 def sink(address):
@@ -53,15 +53,15 @@ def echo(address):
 
 
 def talk(address):
-    with socket.create_connection((address, PORT), timeout=PATIENCE_S) as sock:
+    with socket.create_connection((address, PORT), timeout=TIMEOUT_S) as sock:
         stream = sock.makefile("rwb", buffering=0)
         print("connected", flush=True)
         for line in sys.stdin:
             try:
                 stream.write(line.encode())
                 print(stream.readline().decode().strip() or "closed", flush=True)
-            except OSError as why:
-                print(f"error {why.strerror or why}", flush=True)
+            except OSError as error:
+                print(f"error {error.strerror or error}", flush=True)
                 return
 
 

@@ -1,4 +1,4 @@
-"""Well-known MCP servers from npm, and calls whose answers do not depend on the moment."""
+"""Well-known MCP servers from npm, and calls with deterministic results."""
 
 import json
 import os
@@ -15,32 +15,32 @@ def program(package, *args, **settings):
     return {"command": NODE, "args": [os.path.join(PACKAGES, package, "dist", "index.js"), *args], "prefix": "", **settings}
 
 
-def servers(folder):
-    """By name; they find and keep their files in this folder."""
-    with open(os.path.join(folder, "notes.txt"), "w", encoding="utf-8") as file:
+def servers(directory):
+    """Create the servers' data files in a directory and return their entries by name."""
+    with open(os.path.join(directory, "notes.txt"), "w", encoding="utf-8") as file:
         file.write("one\ntwo\nthree\n")
-    with open(os.path.join(folder, "memory.jsonl"), "w", encoding="utf-8") as file:
+    with open(os.path.join(directory, "memory.jsonl"), "w", encoding="utf-8") as file:
         file.write(json.dumps({"type": "entity", "name": "Ada", "entityType": "person", "observations": ["counts"]}) + "\n")
     return {
         "everything": program("@modelcontextprotocol/server-everything"),
-        "files": program("@modelcontextprotocol/server-filesystem", folder, readOnly=["read_*", "list_*", "search_files"]),
+        "files": program("@modelcontextprotocol/server-filesystem", directory, readOnly=["read_*", "list_*", "search_files"]),
         "memory": program("@modelcontextprotocol/server-memory", state="cluster",
-                          env={"MEMORY_FILE_PATH": os.path.join(folder, "memory.jsonl")}),
+                          env={"MEMORY_FILE_PATH": os.path.join(directory, "memory.jsonl")}),
         "thinking": program("@modelcontextprotocol/server-sequential-thinking"),
         "time": program("time-mcp", state="shared", readOnly=["*"]),
     }
 
 
-def calls(folder):
-    """(server, tool, arguments): each changes nothing, and may be made at any time, in any order."""
+def calls(directory):
+    """Return (server, tool, arguments) for read-only calls that can run in any order."""
     return [
         ("everything", "echo", {"message": "hi"}),
         ("everything", "get-sum", {"a": 1, "b": 2.5}),
         ("everything", "get-structured-content", {"location": "Chicago"}),
         ("everything", "trigger-long-running-operation", {"duration": 0.3, "steps": 3}),
-        ("files", "read_text_file", {"path": os.path.join(folder, "notes.txt")}),
-        ("files", "read_text_file", {"path": os.path.join(folder, "notes.txt"), "tail": 1}),
-        ("files", "list_directory", {"path": os.path.join(folder, "empty")}),
+        ("files", "read_text_file", {"path": os.path.join(directory, "notes.txt")}),
+        ("files", "read_text_file", {"path": os.path.join(directory, "notes.txt"), "tail": 1}),
+        ("files", "list_directory", {"path": os.path.join(directory, "empty")}),
         ("files", "read_text_file", {"path": "/etc/hostname"}),
         ("memory", "search_nodes", {"query": "Ada"}),
         ("memory", "open_nodes", {"names": ["Ada"]}),
@@ -50,19 +50,19 @@ def calls(folder):
     ]
 
 
-def answers(folder, entries):
-    """What each call is answered by the servers themselves, as JSON: {"params": ..., "result": ...}."""
-    told = []
+def answers(directory, entries):
+    """Call the servers directly and return a list of {"params": ..., "result": ...}."""
+    results = []
     for name, entry in entries.items():
         direct = Conversation(entry["command"], *entry["args"], stderr=subprocess.DEVNULL,
                               env={**os.environ, **entry.get("env", {})})
-        for server, tool, arguments in calls(folder):
+        for server, tool, arguments in calls(directory):
             if server == name:
                 params = {"name": tool, "arguments": arguments}
-                told.append({"params": params, "result": direct.ask("tools/call", **params)["result"]})
+                results.append({"params": params, "result": direct.ask("tools/call", **params)["result"]})
         direct.process.kill()
         direct.process.wait()
-    return told
+    return results
 
 
 def installed():

@@ -1,4 +1,4 @@
-"""Asks a node over HTTP, from its own host: run as a program there, or used through get()."""
+"""Fetch metrics and other HTTP paths from a node. get() runs this file on the node's host."""
 
 import http.client
 import os
@@ -42,16 +42,16 @@ class Figures:
         self.samples = parse(self.text)
 
     def value(self, name, **labels):
-        """One sample; None: it is absent."""
+        """Return a sample's value, or None if it is absent."""
         return self.samples.get(name, {}).get(tuple(sorted(labels.items())))
 
 
 def main(address, path, accept):
     connection = http.client.HTTPConnection(address, PORT, timeout=50)
     connection.request("GET", path, headers={"Accept": accept})
-    answer = connection.getresponse()
-    print(answer.status)
-    sys.stdout.write(answer.read().decode())
+    response = connection.getresponse()
+    print(response.status)
+    sys.stdout.write(response.read().decode())
 
 
 if __name__ == "__main__":

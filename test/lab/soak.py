@@ -1,10 +1,8 @@
-"""A bad network for minutes: nobody may be fenced for nothing.
+"""Check that a lossy network causes no spurious fencing.
 
-    load --> three nodes on the wire (fabric.py): 5 % of the frames of each direction vanish, the
-             others are delayed by 5 ms and up to 20 ms more
-
-Counts false fencing and changes of the leader from the flight recorders, failed requests from the
-load, and broken promises (load.py). Ends with 1 when somebody was fenced or a promise broken.
+Runs three nodes under load with 5% frame loss and 5 to 25 ms of delay in each direction. Counts
+fencing, leader changes, failed requests and consistency violations (load.py). Exits with 1 if a
+node was fenced or a violation occurred.
 """
 
 import argparse
@@ -21,7 +19,7 @@ START_MAX_S = 60.0
 
 
 async def serving(lab):
-    """Await that every node serves."""
+    """Wait until every node is serving."""
     controls = [Control(node.data) for node in lab.nodes]
     end = boottime() + START_MAX_S
     while boottime() < end:
@@ -35,7 +33,7 @@ async def serving(lab):
 
 
 def count(lab, since, event, **fields):
-    """Records of a kind on all nodes from a time on."""
+    """Count the matching flight recorder events on all nodes since a given time."""
     total = 0
     for node in lab.nodes:
         flight = Flight(node.data)
@@ -47,7 +45,7 @@ def count(lab, since, event, **fields):
 
 
 async def soak(lab, options):
-    """Load on a bad network; what came of it."""
+    """Run the load on a lossy network and return the statistics."""
     await serving(lab)
     load = Load(lab, writers=1, readers=1, pace_s=0.02)
     await load.begin()
@@ -57,25 +55,25 @@ async def soak(lab, options):
         await asyncio.sleep(1)
     result = {
         "fenced": count(lab, since, "state", to="fenced"),
-        "lost from sight": count(lab, since, "member", up=0),
+        "unreachable": count(lab, since, "member", up=0),
         "leaders": count(lab, since, "leader"),
     }
     lab.shape()
     await serving(lab)
     await load.end()
-    slow = sorted(event.until - event.since for event in load.events if event.outcome == "ok")
-    result["answers"] = len(slow)
-    result["failed"] = len(load.events) - len(slow)
-    result["p50 ms"] = round(slow[len(slow) // 2] * 1000)
-    result["p99 ms"] = round(slow[len(slow) * 99 // 100] * 1000)
-    result["broken promises"] = len(load.promises.broken)
+    latencies = sorted(event.until - event.since for event in load.events if event.outcome == "ok")
+    result["succeeded"] = len(latencies)
+    result["failed"] = len(load.events) - len(latencies)
+    result["p50 ms"] = round(latencies[len(latencies) // 2] * 1000)
+    result["p99 ms"] = round(latencies[len(latencies) * 99 // 100] * 1000)
+    result["violations"] = len(load.promises.broken)
     for kind, what in load.promises.broken[:20]:
         print(f"UNSAFE: {kind}: {what}")
     return result
 
 
 def main():
-    parser = argparse.ArgumentParser(description="A bad network for minutes.")
+    parser = argparse.ArgumentParser(description="Run a cluster under load on a lossy network.")
     parser.add_argument("--build", help="build directory with the programs (build/release)")
     parser.add_argument("--minutes", type=float, default=10)
     parser.add_argument("--loss", type=float, default=0.05)
@@ -92,7 +90,7 @@ def main():
         result = asyncio.run(soak(lab, options))
     for name, value in result.items():
         print(f"{name:<16} {value}")
-    return 1 if result["fenced"] or result["broken promises"] else 0
+    return 1 if result["fenced"] or result["violations"] else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""MCP clients that open an event stream each, at all nodes in turn, and only listen: bench/load.c."""
+"""Hold idle MCP event streams open across all nodes, using bench/load.c."""
 
 import os
 import subprocess
@@ -8,17 +8,17 @@ from mcp import PORT
 
 
 class Streams:
-    """So many, from when this is entered. When one breaks its client comes back to the next node."""
+    """Keeps n streams open during a `with` block. A broken stream reconnects to the next node."""
 
     def __init__(self, lab, n):
         hosts = ",".join(lab.fabric.address(node.host) for node in lab.nodes)
-        self.words = lab.fabric.command(0, os.path.join(lab.build, "bench", "erlmcp-bench"), "--hear",
+        self.argv = lab.fabric.command(0, os.path.join(lab.build, "bench", "erlmcp-bench"), "--hear",
                                         "--clients", str(n), "mcp", hosts, str(PORT))
         self.process = None
 
     def __enter__(self):
         # pylint: disable-next=consider-using-with
-        self.process = subprocess.Popen(self.words, stdout=subprocess.PIPE, text=True,
+        self.process = subprocess.Popen(self.argv, stdout=subprocess.PIPE, text=True,
                                         preexec_fn=fabric.die_with_parent)
         if not self.process.stdout.readline():
             raise RuntimeError("the event streams could not be opened")

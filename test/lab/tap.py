@@ -1,8 +1,8 @@
-"""A test file of the lab: functions test_*, whose first doc line is the name of the story.
+"""Run a file's test_* functions and print TAP for Meson.
 
-Prints TAP for meson. A story that cannot be told here raises Skip. Behind a `not ok` stand its
-reason, where it was noticed, and what the story noted; the same goes to standard error, which
-meson shows when a file fails. At the end of the file all reasons are repeated.
+The first docstring line is the test's description. A test that cannot run raises Skip. Each `not
+ok` is followed by the error, a traceback and the test's notes. These also go to standard error,
+which Meson shows on failure. All failures are summarized at the end.
 """
 
 import os
@@ -23,48 +23,48 @@ class Skip(Exception):
 
 
 def note(text):
-    """Lines that tell why, for the case that the story that is being told fails."""
+    """Record diagnostics to print if the current test fails."""
     if _running:
         _notes.extend(text.splitlines())
     else:
         print(text, flush=True)
 
 
-def retried(name, why):
+def retried(name, error):
     """Record a retry for tools/tally.py, and discard the notes of the failed attempt."""
-    print(f"# RETRY {name}: {' '.join(why.split())[:LINE_MAX]}", flush=True)
+    print(f"# RETRY {name}: {' '.join(error.split())[:LINE_MAX]}", flush=True)
     _notes.clear()
 
 
-def reason(why):
-    """One line."""
-    return " ".join(f"{type(why).__name__}: {why}".split())
+def reason(error):
+    """Format an exception as one line."""
+    return " ".join(f"{type(error).__name__}: {error}".split())
 
 
-def places(why):
-    """Where it was noticed: the lines of our files that led there."""
+def traceback_lines(error):
+    """Format the traceback, preferring frames in the lab directory."""
     here = os.path.dirname(os.path.abspath(__file__))
-    frames = [frame for frame in traceback.extract_tb((why.__cause__ or why).__traceback__)
+    frames = [frame for frame in traceback.extract_tb((error.__cause__ or error).__traceback__)
               if os.path.dirname(frame.filename) == here and frame.filename != __file__]
     return [f"{os.path.basename(frame.filename)}:{frame.lineno} {frame.name}: {frame.line}"
-            for frame in frames or traceback.extract_tb(why.__traceback__)]
+            for frame in frames or traceback.extract_tb(error.__traceback__)]
 
 
-def say(line):
-    """On standard output, and on standard error when that is read apart."""
+def print_line(line):
+    """Print to standard output, and to standard error if that is a different file."""
     print(line, flush=True)
     if not os.path.sameopenfile(1, 2):
         print(line, file=sys.stderr, flush=True)
 
 
-def tell(lines):
-    """Print comments where meson keeps them, and where it shows them."""
+def print_comments(lines):
+    """Print lines as TAP comments."""
     for line in lines:
-        say("# " + line)
+        print_line("# " + line)
 
 
 def run(number, name, test):
-    """One story; why it failed, or None."""
+    """Run one test. Return its exception if it failed, otherwise None."""
     since = time.monotonic()
     _notes.clear()
     _running.append(name)
@@ -72,15 +72,15 @@ def run(number, name, test):
         with sanitizers.checked():
             test()
         print(f"ok {number} - {name} ({time.monotonic() - since:.1f} s)", flush=True)
-    except Skip as why:
-        print(f"ok {number} - {name} # SKIP {' '.join(str(why).split())[:LINE_MAX]}", flush=True)
-    except Exception as why:  # whatever it was, the other stories want to be told
-        say(f"not ok {number} - {name}")
-        tell([line[:LINE_MAX] for line in
-              [reason(why)[:4 * LINE_MAX], *places(why), *str(why).splitlines()[1:20], *_notes]])
-        if isinstance(why, sanitizers.SanitizerError):
-            tell(why.report.splitlines()[:REPORT_LINES_MAX])
-        return why
+    except Skip as error:
+        print(f"ok {number} - {name} # SKIP {' '.join(str(error).split())[:LINE_MAX]}", flush=True)
+    except Exception as error:  # continue with the remaining tests
+        print_line(f"not ok {number} - {name}")
+        print_comments([line[:LINE_MAX] for line in
+              [reason(error)[:4 * LINE_MAX], *traceback_lines(error), *str(error).splitlines()[1:20], *_notes]])
+        if isinstance(error, sanitizers.SanitizerError):
+            print_comments(error.report.splitlines()[:REPORT_LINES_MAX])
+        return error
     finally:
         _running.clear()
     return None
@@ -98,8 +98,8 @@ def main(names):
     failed = []
     for number, test in enumerate(tests, 1):
         name = (test.__doc__ or test.__name__).strip().splitlines()[0].rstrip(".")
-        why = run(number, name, test)
-        if why is not None:
-            failed.append(f"failed: {test.__name__} ({name}): {reason(why)[:LINE_MAX]}")
-    tell(failed)
+        error = run(number, name, test)
+        if error is not None:
+            failed.append(f"failed: {test.__name__} ({name}): {reason(error)[:LINE_MAX]}")
+    print_comments(failed)
     sys.exit(1 if failed else 0)

@@ -1,4 +1,4 @@
-"""MCP servers behind URLs, good and bad, with what stands before them: a proxy, an authorization server."""
+"""HTTP upstreams with selectable faults, an OAuth token endpoint and a proxy."""
 
 import contextlib
 import http.server
@@ -18,7 +18,7 @@ TOOLS = [{"name": name, "inputSchema": {"type": "object"}, "annotations": {"read
 class Web(http.server.ThreadingHTTPServer):
     """POST /mcp by Streamable HTTP, POST /token for tokens that last `lasts` seconds.
 
-    `bad` is what happens to calls: "refused", "silent", "garbage", "endless", "broken".
+    `bad` selects how calls fail: "refused", "silent", "garbage", "endless", "broken".
     """
 
     daemon_threads = True
@@ -30,7 +30,7 @@ class Web(http.server.ThreadingHTTPServer):
         self.tokens = set()
         self.connections = []
         self.sessions = {}
-        self.heard = []  # method of MCP, headers
+        self.heard = []  # (MCP method, headers) of each request
         self.url = f"http://127.0.0.1:{self.server_port}/mcp"
         threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
 
@@ -47,7 +47,7 @@ class Web(http.server.ThreadingHTTPServer):
         return connection, address
 
     def handle_error(self, request, client_address):
-        """Clients may leave."""
+        """Ignore errors, since clients may disconnect at any time."""
 
     def times(self, method):
         return sum(1 for heard, _ in self.heard if heard == method)
@@ -78,7 +78,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         if self.path == "/token":
-            self.give_token(dict(urllib.parse.parse_qsl(body.decode())))
+            self.issue_token(dict(urllib.parse.parse_qsl(body.decode())))
             return
         message = json.loads(body)
         self.server.heard.append((message.get("method"), dict(self.headers)))
@@ -101,7 +101,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def answer(self, message, result, **headers):
         self.tell(200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, **headers)
 
-    def give_token(self, form):
+    def issue_token(self, form):
         if form["grant_type"] != "client_credentials" or form["client_secret"] != self.server.secret:
             self.tell(401, {"error": "invalid_client", "error_description": f"not {form['client_secret']}"})
             return
@@ -134,7 +134,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Proxy:
-    """Passes connections on: CONNECT to any name ends at the same port here."""
+    """An HTTP CONNECT proxy that resolves every host name to 127.0.0.1."""
 
     def __init__(self):
         self.names = []
@@ -187,7 +187,7 @@ def wait_open(port):
 
 @contextlib.contextmanager
 def running(command, port, **environment):
-    """A program that listens on this port."""
+    """Run a command during a `with` block, after waiting for it to listen on the port."""
     with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
             wait_open(port)
@@ -197,7 +197,7 @@ def running(command, port, **environment):
 
 
 def make_certificate(directory, name):
-    """For a host, signed by itself: who trusts it names its file."""
+    """Write a self-signed certificate for a host name to cert.pem and key.pem."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days",
                     "2", "-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name}", "-keyout", f"{directory}/key.pem",
                     "-out", f"{directory}/cert.pem"], check=True, stderr=subprocess.DEVNULL)
