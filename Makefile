@@ -65,7 +65,7 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 
 pictures: deps-test build ## draw the pictures of the documentation anew, in a real browser (1 minute, root)
 	@tools/browser-deps.sh
-	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_page.py live story
+	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_page.py live timeline
 
 drill: build ## CUTS=20 network cuts, KILLS=0 of the leader, under load: a table, and build/drill.json
 	@python3 test/lab/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \

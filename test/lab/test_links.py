@@ -1,8 +1,7 @@
-"""Slow lines with large buffers between members. Topology: fabric.py (a wire), vocabulary: lab.py.
+"""Follower catch-up over slow links with large buffers.
 
-    node 1 ---- node 2        All lines of one follower carry 24 Mbit/s, behind a buffer that holds
-        \\      /              a third of a second: more than an election timeout. What a transfer
-         node 3               puts into it, every heartbeat behind it waits for.
+One follower's links are limited to 24 Mbit/s, with a buffer of a third of a second. That exceeds
+the election timeout, so a transfer that fills the buffer makes heartbeats arrive too late.
 """
 
 import json
@@ -17,104 +16,104 @@ from test_cluster import Cluster
 KBIT = 24000
 QUEUE = 1000000
 VALUE = 60000
-TROUBLE = r"-> fenced|' lost: |MINORITY"
+FAILURE_PATTERN = r"-> fenced|' lost: |MINORITY"
 
 
-class Line(Cluster):
-    """A cluster of which one follower can be put behind slow lines."""
+class SlowLinkCluster(Cluster):
+    """A cluster in which one follower's links can be throttled."""
 
     def __init__(self, **settings):
         if not os.path.exists("/dev/net/tun"):
             raise tap.Skip("this machine has no TAP devices")
         super().__init__(mode="wire", **settings)
         for host in self.fabric.hosts():
-            # Fills every buffer that it finds, as most senders do; some kernels do not by default.
+            # Reno fills buffers as most senders do. The default on some kernels does not.
             self.fabric.on(host, "sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno",
                            check=False)
 
     def fill(self, node, sessions):
-        """Four values of 60 kB in each of so many sessions more."""
-        said = node.eval(
+        """Create `sessions` sessions with four 60 kB values each."""
+        output = node.eval(
             "length([ok || {ok, S} <- [erlmcp_session:create(x) || _ <- lists:seq(1, "
             f"{sessions})], ok <- [erlmcp_session:put(S, <<K>>, binary:copy(<<0>>, {VALUE})) "
             "|| K <- lists:seq(1, 4)]]).")
-        premise(said == str(4 * sessions), f"{said} of {4 * sessions} writes")
+        premise(output == str(4 * sessions), f"{output} of {4 * sessions} writes")
 
-    def sent(self, node):
-        """Bytes that lines brought to a node."""
+    def bytes_received(self, node):
+        """Return the number of bytes delivered to the node by its peers."""
         return sum(self.fabric.count(other.host, node.host)["bytes"] for other in self.others(node))
 
     def lag(self, at, of):
-        """What a node tells of a member that is behind and moves, or None."""
+        """Return the progress of `of` as reported by `at`, or None unless it is catching up."""
         done = at.run("erlmcp-admin", "cluster", "sync", "--json")
         premise(done.stdout.startswith("{"), done.stdout + done.stderr)
         report = json.loads(done.stdout)
-        told = next(node for node in report["nodes"] if node["node"] == of.name)
-        # A leader that is not confirmed for a moment tells no figures.
-        known = (told["lag_bytes"] or 0) > VALUE and (told["rate"] or 0) > KBIT * 1000 / 8 / 20
-        return told if known and (told["lag_s"] or told["state"] == "fetching") else None
+        progress = next(node for node in report["nodes"] if node["node"] == of.name)
+        # A leader reports no statistics while its leadership is unconfirmed.
+        known = (progress["lag_bytes"] or 0) > VALUE and (progress["rate"] or 0) > KBIT * 1000 / 8 / 20
+        return progress if known and (progress["lag_s"] or progress["state"] == "fetching") else None
 
-    def in_step(self, node, leader):
+    def caught_up(self, node, leader):
         there, here = leader.status().get("store"), node.status().get("store")
         return there and there == here
 
-    def comes_back(self, slow, leader, expected):
-        """The follower comes back behind its slow lines while its leader is written to; nobody
-        takes notice but by the log, and the lines carry little more than what is missing."""
+    def check_catch_up(self, slow, leader, expected):
+        """Restart the follower on slow links during writes. Check that the cluster stays stable
+        and that the traffic is close to `expected` bytes."""
         rest = self.others(slow)
         for other in rest:
             self.narrow(slow, other, KBIT, QUEUE)
         term = leader.told()["raft"]["term"]
         marks = {node: node.log.mark() for node in self.nodes}
-        before = self.sent(slow)
+        before = self.bytes_received(slow)
         slow.start()
         wait_until(lambda: slow.state() in ("syncing", "serving"), PATIENCE_S,
-                   f"{slow} is being served")
+                   f"{slow} is syncing or serving")
         for _ in range(4):
             self.fill(leader, 2)
-        lag = wait_until(lambda: self.lag(leader, slow) or self.in_step(slow, leader), PATIENCE_S,
-                         f"{leader} tells how far {slow} is")
-        premise(lag is not True, f"{slow} was in step before it was asked for")
+        lag = wait_until(lambda: self.lag(leader, slow) or self.caught_up(slow, leader), PATIENCE_S,
+                         f"{leader} reports the lag of {slow}")
+        premise(lag is not True, f"{slow} caught up before its lag was queried")
         premise(lag["left_s"] is None or 0 < lag["left_s"] < 60, lag)
-        wait_until(lambda: self.in_step(slow, leader), 2 * PATIENCE_S, f"{slow} is in step")
+        wait_until(lambda: self.caught_up(slow, leader), 2 * PATIENCE_S, f"{slow} catches up")
         self.wait_serving()
         end = time.monotonic() + 2
         while time.monotonic() < end:
             premise(slow.serving(), f"{slow} does not serve")
         for node in self.nodes:
-            said = node.log.grep(TROUBLE, since=marks[node])
-            premise(not said, said)
+            output = node.log.grep(FAILURE_PATTERN, since=marks[node])
+            premise(not output, output)
         raft = leader.told()["raft"]
         premise((raft["role"], raft["term"]) == ("leader", term), raft)
-        carried = self.sent(slow) - before
-        assert expected / 3 < carried, f"{carried} bytes for {expected}"
-        premise(carried < 2 * expected, f"{carried} bytes for {expected}")
+        transferred = self.bytes_received(slow) - before
+        assert expected / 3 < transferred, f"{transferred} bytes for {expected}"
+        premise(transferred < 2 * expected, f"{transferred} bytes for {expected}")
 
 
 @steady
-def test_log_behind_a_slow_line():
-    """a follower catches up by the log over a slow line: nobody is fenced, nothing is sent twice"""
-    with Line() as c:
+def test_log_catch_up_over_slow_link():
+    """log catch-up over a slow link causes no fencing or duplicate transfer"""
+    with SlowLinkCluster() as c:
         leader = c.leader()
         slow = c.others(leader)[0]
         slow.kill9()
         c.fill(leader, 12)
-        c.comes_back(slow, leader, (12 + 8) * 4 * VALUE)
+        c.check_catch_up(slow, leader, (12 + 8) * 4 * VALUE)
 
 
 @steady
-def test_state_behind_a_slow_line():
-    """an empty follower fetches the whole state over a slow line: nobody is fenced by it"""
-    with Line(ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10") as c:
+def test_snapshot_over_slow_link():
+    """a snapshot transfer over a slow link causes no fencing"""
+    with SlowLinkCluster(ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10") as c:
         leader = c.leader()
         slow = c.others(leader)[0]
         slow.kill9()
         for _ in range(3):
             c.fill(leader, 14)
         slow.wipe()
-        c.comes_back(slow, leader, (3 * 14 + 8) * 4 * VALUE)
+        c.check_catch_up(slow, leader, (3 * 14 + 8) * 4 * VALUE)
         wait_until(lambda: slow.log.grep("the state at index .* is here and checked"), PATIENCE_S,
-                   "it tells that it has the state")
+                   "the follower logs the completed transfer")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The checker of the drill's load: it notices what it is there to notice."""
+"""Tests of the drill's consistency checker and its helpers."""
 
 import json
 import os
@@ -16,7 +16,7 @@ def kinds(promises):
 
 
 def test_fresh_reads_pass():
-    """a read may show what was acknowledged before it began, or anything newer"""
+    """a read may return the last value acknowledged before it started, or a newer one"""
     p = Promises()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 5}, 2.0, 2.1, "a")
@@ -27,7 +27,7 @@ def test_fresh_reads_pass():
 
 
 def test_stale_read():
-    """a read that shows less than was acknowledged before it began is stale"""
+    """a read that misses a previously acknowledged write is stale"""
     p = Promises()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 4}, 1.1, 1.2, "a")
@@ -35,8 +35,8 @@ def test_stale_read():
     assert kinds(p) == ["stale", "stale"]
 
 
-def test_reads_do_not_go_back():
-    """what one read has shown, a later one must show too, though nobody acknowledged it"""
+def test_reads_are_monotonic():
+    """reads must be monotonic, even for unacknowledged writes"""
     p = Promises()
     p.seen("w1", 5, 1.0)
     p.check_read({"w1": 6}, 1.1, 1.2, "a")
@@ -45,7 +45,7 @@ def test_reads_do_not_go_back():
 
 
 def test_lost():
-    """an acknowledged write or session that is not there at the end is lost"""
+    """an acknowledged write or session that is missing at the end is reported as lost"""
     p = Promises()
     p.seen("w1", 5, 1.0)
     p.session_made("m1", "aa")
@@ -54,7 +54,7 @@ def test_lost():
 
 
 def test_duplicate():
-    """a session nobody was told of, or told to two, is a duplicate"""
+    """a session returned to no client, or to two, is reported as a duplicate"""
     p = Promises()
     p.session_made("m1", "aa")
     p.session_made("m2", "aa")
@@ -62,15 +62,15 @@ def test_duplicate():
     assert kinds(p) == ["duplicate", "duplicate"]
 
 
-def test_answers():
-    """answers of a node are understood"""
+def test_reply_parsing():
+    """session data is parsed from a node's reply"""
     text = ('{ok,#{active_ms => 12,data => #{<<"w1">> => 17,<<"w12">> => 3},'
             'id => <<"0123456789abcdef">>}}')
     assert Load.data_of(text) == {"w1": 17, "w12": 3}
 
 
 def test_history():
-    """questions and answers are written in order of time, a read of all keys as one of each"""
+    """the history is sorted by time, and a multi-key read is split by key"""
     history = History()
     write = history.begin("w1", "write", "w1", 7, 1.0)
     history.read("r", {"w1": 7}, ["w1", "w2"], 2.0, 3.0)
@@ -95,7 +95,7 @@ def test_frames():
 
 
 def test_flight():
-    """flight records are read as they grow, also when the files take turns"""
+    """the flight recorder is read incrementally, including across rotation"""
     with tempfile.TemporaryDirectory() as directory:
         path = os.path.join(directory, "flight.log")
 

@@ -1,4 +1,4 @@
-"""Official MCP clients on three nodes behind a balancer, and what they notice when one dies."""
+"""Official MCP clients against three nodes behind a load balancer, including node failures."""
 
 import contextlib
 import http.client
@@ -15,16 +15,16 @@ import tap
 
 STEPS = 4
 INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
-ASK = ["curl", "-s", "-H", "Content-Type: application/json", "-H", "Accept: application/json, text/event-stream"]
-HELLO = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
+CURL = ["curl", "-s", "-H", "Content-Type: application/json", "-H", "Accept: application/json, text/event-stream"]
+INITIALIZE = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
 WRITE = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {
     "name": "write", "arguments": {"line": "kept"}, "_meta": {
         "io.modelcontextprotocol/protocolVersion": "2026-07-28",
         "io.modelcontextprotocol/clientCapabilities": {}}}})
 
 
-def one_is_killed(version, tool, **arguments):
-    """The node that works on a call is killed in its midst. Returns the call's text, and the lab's file."""
+def call_and_kill_owner(version, tool, **arguments):
+    """Kill the owner during a call. Return the result text and the lines that the tool wrote."""
     with Tools() as lab:
         client = Client(version, lab.url)
         call = client.call(tool, **arguments)
@@ -39,32 +39,32 @@ def one_is_killed(version, tool, **arguments):
     return text, written
 
 
-def test_a_call_that_reads_ends_though_its_node_died():
-    """the node of a slow call is killed: official clients get its result, in the same session"""
+def test_read_only_call_survives_owner_crash():
+    """a read-only call completes in the same session after its owner is killed"""
     for version in ("v1", "v2"):
-        text, _ = one_is_killed(version, "slow", steps=STEPS)
+        text, _ = call_and_kill_owner(version, "slow", steps=STEPS)
         assert text == "done", f"{version}: {text}"
 
 
-def test_the_inspector_rides_along():
-    """the node is killed under a call of the Inspector's command line: it prints the result"""
+def test_inspector_survives_owner_crash():
+    """the Inspector CLI prints the result after the call's owner is killed"""
     with Tools() as lab, subprocess.Popen(
             [NODE, INSPECTOR, "--cli", lab.url, "--transport", "http", "--method", "tools/call", "--tool-name", "slow",
              "--tool-arg", f"steps={STEPS}"], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as inspector:
         lab.worker().kill9()
-        said = inspector.communicate(timeout=60)[0]
-    assert inspector.returncode == 0 and json.loads(said)["content"][0]["text"] == "done", said
+        output = inspector.communicate(timeout=60)[0]
+    assert inspector.returncode == 0 and json.loads(output)["content"][0]["text"] == "done", output
 
 
-def test_a_call_that_changes_something_never_runs_twice():
-    """the node of a call that changes something is killed: its client is told that the outcome is unknown"""
-    text, written = one_is_killed("v1", "write", line="once")
+def test_mutating_call_never_runs_twice():
+    """a mutating call whose owner is killed runs once and reports an unknown outcome"""
+    text, written = call_and_kill_owner("v1", "write", line="once")
     assert text.startswith("Outcome unknown"), text
     assert written == ["once"], written
 
 
-def test_long_results_leave_room_for_others():
-    """results that fill a session twice over: each arrives, for the old ones make room"""
+def test_large_results_evict_older_ones():
+    """results totaling twice the session's capacity all arrive, because older ones are evicted"""
     with Tools() as lab:
         client = Client("v1", lab.url)
         for number in range(8):
@@ -74,8 +74,8 @@ def test_long_results_leave_room_for_others():
         client.close()
 
 
-def test_a_node_that_stops_hands_its_clients_over():
-    """a node is restarted: a call goes on elsewhere, and is answered"""
+def test_call_survives_owner_restart():
+    """a call completes on another node when its owner restarts"""
     with Tools() as lab:
         client = Client("v1", lab.url)
         call = client.call("slow", steps=STEPS)
@@ -85,76 +85,76 @@ def test_a_node_that_stops_hands_its_clients_over():
         client.close()
 
 
-def test_old_clients_go_on_at_another_node():
-    """a client of 2024-11-05 calls through any node, and has a new stream soon when its node dies"""
+def test_legacy_sse_client_fails_over():
+    """a 2024-11-05 client can call through any node and reconnects when its node dies"""
     with Tools() as lab:
         client = Client("sse", lab.url)
         for _ in range(4):
             assert client.text(client.call("slow", steps=1)) == "done"
         for node, server in zip(lab.nodes, lab.balancer.servers):
             node.kill9()
-            wait_until(lambda server=server: not server.up, 30, "the balancer knows")
+            wait_until(lambda server=server: not server.up, 30, "the balancer marks the node down")
             node.start()
-            wait_until(lambda server=server: server.up, 30, "the balancer knows")
-        # A call that was under way when its stream broke is lost: it does not say which session it had.
-        wait_until(lambda: client.answers("slow", steps=1), 60, "it is answered again")
+            wait_until(lambda server=server: server.up, 30, "the balancer marks the node up")
+        # In-flight calls are lost with the stream, because the client reconnects without a session ID.
+        wait_until(lambda: client.answers("slow", steps=1), 60, "calls succeed again")
         client.process.kill()
 
 
-def test_messages_may_come_together():
-    """2025-03-26: several messages in one array are answered in one"""
+def test_batch():
+    """a 2025-03-26 batch receives a single array of responses"""
     with Tools() as lab:
-        def post(body, *words):
+        def post(body, *args):
             done = subprocess.run(["curl", "-s", "-D", "-", "-H", "Content-Type: application/json", "-H",
-                                   "Accept: application/json, text/event-stream", *words, "-d", json.dumps(body), lab.url],
+                                   "Accept: application/json, text/event-stream", *args, "-d", json.dumps(body), lab.url],
                                   check=True, stdout=subprocess.PIPE, text=True).stdout
             return done.split("\n\n", 1)
 
-        def begin(version):
-            head, _ = post({"jsonrpc": "2.0", "id": 0, "method": "initialize",
+        def initialize(version):
+            header_block, _ = post({"jsonrpc": "2.0", "id": 0, "method": "initialize",
                             "params": {"protocolVersion": version, "capabilities": {}}})
-            return "-H", next(line for line in head.splitlines() if line.startswith("Mcp-Session-Id: "))
+            return "-H", next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
         calls = [{"jsonrpc": "2.0", "id": 1, "method": "ping"},
                  {"jsonrpc": "2.0", "method": "notifications/initialized"},
                  {"jsonrpc": "2.0", "id": 2},
                  {"jsonrpc": "2.0", "id": 3, "method": "tools/call",
                   "params": {"name": "write", "arguments": {"line": "together"}}}]
-        session = begin("2025-03-26")
+        session = initialize("2025-03-26")
         _, text = post(calls, *session)
-        answers = {answer["id"]: answer for answer in json.loads(text)}
-        assert answers[1]["result"] == {} and answers[2]["error"]["code"] == -32600, answers
-        assert answers[3]["result"]["content"][0]["text"] == "done" and len(answers) == 3, answers
-        head, _ = post([calls[1]], *session)
-        assert " 202 " in head.splitlines()[0], head
-        head, text = post(calls, *begin("2025-06-18"))
-        assert " 400 " in head.splitlines()[0] and "2025-03-26 alone" in text, head
+        responses = {answer["id"]: answer for answer in json.loads(text)}
+        assert responses[1]["result"] == {} and responses[2]["error"]["code"] == -32600, responses
+        assert responses[3]["result"]["content"][0]["text"] == "done" and len(responses) == 3, responses
+        header_block, _ = post([calls[1]], *session)
+        assert " 202 " in header_block.splitlines()[0], header_block
+        header_block, text = post(calls, *initialize("2025-06-18"))
+        assert " 400 " in header_block.splitlines()[0] and "2025-03-26 alone" in text, header_block
 
 
-def test_many_who_look_at_once_see_what_was_before():
-    """many agents look at one node at once, and some leave: each sees the sessions that there were when it asked"""
-    look = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "erlmcp_status"}}
+def test_concurrent_status_calls_are_fresh():
+    """concurrent status calls count all earlier sessions, even if some callers disconnect"""
+    status_request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "erlmcp_status"}}
     fields = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
     made = itertools.count(1)
 
-    def seen(number):
-        """How many sessions it sees, and how many there were at least."""
+    def count_sessions(number):
+        """Return the reported session count and a lower bound for it."""
         with contextlib.closing(http.client.HTTPConnection(address, PORT, timeout=30)) as connection:
-            connection.request("POST", "/mcp", HELLO, fields)
-            answer_to = connection.getresponse()
-            session = {"Mcp-Session-Id": answer_to.getheader("Mcp-Session-Id")}
-            answer_to.read()
-            least = next(made)
-            connection.request("POST", "/mcp", json.dumps(look), {**fields, **session})
+            connection.request("POST", "/mcp", INITIALIZE, fields)
+            response = connection.getresponse()
+            session = {"Mcp-Session-Id": response.getheader("Mcp-Session-Id")}
+            response.read()
+            minimum = next(made)
+            connection.request("POST", "/mcp", json.dumps(status_request), {**fields, **session})
             if number % 4 == 0:
-                return least, least  # it leaves
-            told = connection.getresponse().read().decode()
-            result = json.loads(told[told.index("{"):])["result"]  # a text, or an event with it
-            return json.loads(result["content"][0]["text"])["store"]["sessions"], least
+                return minimum, minimum  # disconnect without reading the response
+            report = connection.getresponse().read().decode()
+            result = json.loads(report[report.index("{"):])["result"]  # plain JSON or an SSE event
+            return json.loads(result["content"][0]["text"])["store"]["sessions"], minimum
 
     with Tools(ERLMCP_MCP_OPERATOR="true") as lab, ThreadPoolExecutor(32) as agents:
         address = lab.fabric.address(lab.nodes[0].host)
-        for sees, least in agents.map(seen, range(400)):
-            assert sees >= least, f"{sees} sessions of {least}"
+        for reported, minimum in agents.map(count_sessions, range(400)):
+            assert reported >= minimum, f"{reported} sessions of {minimum}"
 
 
 def conformance(requirements):
@@ -163,68 +163,68 @@ def conformance(requirements):
 
 
 def test_sessions_conform():
-    """the official conformance suite of 2025-11-25 passes, each request at another node"""
+    """the official 2025-11-25 conformance suite passes with round-robin balancing"""
     conformance("2025-11-25")
 
 
 def test_requests_without_sessions_conform():
-    """the official conformance suite of 2026-07-28 passes with all extensions, each request at another node"""
+    """the official 2026-07-28 conformance suite passes with all extensions and round-robin balancing"""
     conformance("2026-07-28")
 
 
-def answer(*words):
-    """Code and body."""
-    done = subprocess.run([*ASK, "-w", "\n%{http_code}", *words], check=True, stdout=subprocess.PIPE, text=True)
+def answer(*args):
+    """Run curl and return the status code and body."""
+    done = subprocess.run([*CURL, "-w", "\n%{http_code}", *args], check=True, stdout=subprocess.PIPE, text=True)
     body, _, code = done.stdout.rpartition("\n")
     return code, body
 
 
-def test_a_session_that_ends_at_one_node_ended_at_all():
-    """DELETE at one node is a 404 at all others at once"""
+def test_session_deletion_is_cluster_wide():
+    """after DELETE on one node, every node immediately returns 404"""
     with Tools() as lab:
         urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
         ping = '{"jsonrpc":"2.0","id":1,"method":"ping"}'
         for _ in range(20):
-            head = subprocess.run([*ASK, "-D", "-", "-o", "/dev/null", "-d", HELLO, urls[0]],
-                                  check=True, stdout=subprocess.PIPE, text=True).stdout
-            session = next(line for line in head.splitlines() if line.startswith("Mcp-Session-Id: "))
+            header_block = subprocess.run([*CURL, "-D", "-", "-o", "/dev/null", "-d", INITIALIZE, urls[0]],
+                                          check=True, stdout=subprocess.PIPE, text=True).stdout
+            session = next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
 
-            def code(url, *words, named=session):
-                return answer("-H", named, *words, url)[0]
+            def code(url, *args, named=session):
+                return answer("-H", named, *args, url)[0]
             assert [code(url, "-d", ping) for url in urls] == ["200"] * 3
             assert code(urls[1], "-X", "DELETE") == "200"
             assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
 
 
-def test_a_request_that_comes_again_is_known_by_its_key():
-    """a proxy sends a request without a session to two nodes: it is done once, and both give its answer"""
+def test_sessionless_request_is_deduplicated():
+    """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
     with Tools() as lab:
         urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
-        words = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
-                 "-d", WRITE]
+        args = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
+                "-d", WRITE]
         with ThreadPoolExecutor() as pool:
-            said = list(pool.map(lambda url: answer("-H", "Idempotency-Key: one", *words, url), urls))
-        said.append(answer("-H", "Idempotency-Key: one", *words, urls[0]))
-        assert all(code == "200" and "done" in body for code, body in said), said
+            output = list(pool.map(lambda url: answer("-H", "Idempotency-Key: one", *args, url), urls))
+        output.append(answer("-H", "Idempotency-Key: one", *args, urls[0]))
+        assert all(code == "200" and "done" in body for code, body in output), output
         assert lab.written() == ["kept"], lab.written()
-        assert answer("-H", "Idempotency-Key: two", *words, urls[0])[0] == "200"
-        assert lab.written() == ["kept", "kept"], "another key is another request"
-        assert answer("-H", b"Idempotency-Key: \xff", *words, urls[0])[0] == "400"
+        assert answer("-H", "Idempotency-Key: two", *args, urls[0])[0] == "200"
+        assert lab.written() == ["kept", "kept"], "a request with a different key must run"
+        assert answer("-H", b"Idempotency-Key: \xff", *args, urls[0])[0] == "400"
 
 
-def test_a_client_that_begins_sessions_in_a_loop_leaves_room_for_others():
-    """a client begins sessions in a loop: it is refused, and others are not"""
+def test_session_limit_per_principal():
+    """a principal at its session limit is rejected without affecting other requests"""
     with Tools(ERLMCP_PRINCIPAL_SESSIONS_MAX="3") as lab:
         node = lab.nodes[0]
         wait_until(lambda: {"principal_sessions": 3}.items() <=
-                   {limit["name"]: limit["limit"] for limit in node.told()["limits"]}.items(), 30, "the limit holds")
-        said = [answer("-d", HELLO, lab.url) for _ in range(5)]
-        assert [code for code, _ in said] == ["200"] * 3 + ["429"] * 2, said
-        assert "too many sessions of this principal" in said[-1][1], said
+                   {limit["name"]: limit["limit"] for limit in node.told()["limits"]}.items(), 30, "the limit applies")
+        output = [answer("-d", INITIALIZE, lab.url) for _ in range(5)]
+        assert [code for code, _ in output] == ["200"] * 3 + ["429"] * 2, output
+        assert "too many sessions of this principal" in output[-1][1], output
         code, body = answer("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
                             "-H", "Mcp-Name: write", "-d", WRITE, lab.url)
         assert code == "200" and "done" in body and lab.written() == ["kept"], (code, body)
-        # An Erlang program's session is nobody's, and so no client's.
+        # A session created from Erlang has no principal, so MCP clients cannot access it.
         made = node.insist('begin {ok, S} = erlmcp_session:create(x, #{protocol_version => <<"2025-11-25">>}), S end.')
         session = f"Mcp-Session-Id: {made.strip('<>').strip(chr(34))}"
         assert answer("-H", session, "-X", "DELETE", lab.url)[0] == "404"

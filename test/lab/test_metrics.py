@@ -1,4 +1,4 @@
-"""What real nodes tell over HTTP: serving, cut off, healed, and pestered."""
+"""Metrics and health endpoints during startup, partitions, hostile traffic and shutdown."""
 
 import json
 import os
@@ -12,11 +12,11 @@ from lab import Lab
 from scrape import OPENMETRICS, Figures, get
 from test_files import needs_strace
 
-# A pause of a busy machine is no partition.
-PATIENT = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
+# Long enough that a stall on a busy machine is not mistaken for a partition.
+RELAXED_TIMEOUTS = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
            "ERLMCP_MEMBER_SILENCE_MS": "2000"}
 
-PESTER = """
+HOSTILE_CLIENT = """
 import socket, sys
 address = (sys.argv[1], 8080)
 
@@ -32,14 +32,14 @@ def ask(text, end=False):
             return told.decode()
         told += piece
 
-def crowd(text):  # takes all places, each with this
+def crowd(text):  # fill every connection slot, sending this text on each
     taken = []
     for _ in range(300):
         taken.append(socket.create_connection(address, timeout=50))
         try:
             taken[-1].sendall(text.encode())
         except OSError:
-            pass  # it was displaced before
+            pass  # already evicted
     return taken
 
 head = "GET /livez HTTP/1.1\\r\\nHost: a\\r\\n"
@@ -65,44 +65,44 @@ assert answer.startswith("HTTP/1.1 404 ") and "/readyz" in answer, answer
 """
 
 
-def check_whole(lab, node):
-    """All members are in sight of this node, and it says so."""
-    figures = Figures(node)
-    assert figures.value("erlmcp_serving") == 1, figures.text
-    assert figures.value("erlmcp_fenced") == 0
-    assert figures.value("erlmcp_partition_active") == 0
-    assert figures.value("erlang_cluster_members") == len(lab.nodes)
-    assert figures.value("erlang_expected_members") == len(lab.nodes)
+def check_healthy(lab, node):
+    """Check that the node reports every member as reachable."""
+    metrics = Figures(node)
+    assert metrics.value("erlmcp_serving") == 1, metrics.text
+    assert metrics.value("erlmcp_fenced") == 0
+    assert metrics.value("erlmcp_partition_active") == 0
+    assert metrics.value("erlang_cluster_members") == len(lab.nodes)
+    assert metrics.value("erlang_expected_members") == len(lab.nodes)
     for other in lab.nodes:
-        assert figures.value("erlang_up", node=other.name) == 1, other
-    assert figures.value("erlmcp_spare_members") == 1
-    assert figures.value("erlmcp_raft_leader_known") == 1
+        assert metrics.value("erlang_up", node=other.name) == 1, other
+    assert metrics.value("erlmcp_spare_members") == 1
+    assert metrics.value("erlmcp_raft_leader_known") == 1
     assert get(node, "/readyz")[0] == 200
-    return figures
+    return metrics
 
 
-def grown(before, after, name, **labels):
-    """By how much a counter grew: on a busy machine members may be lost while nobody cuts."""
+def increase(before, after, name, **labels):
+    """Return a counter's increase. Stalls on a busy machine make absolute values unreliable."""
     return after.value(name, **labels) - before.value(name, **labels)
 
 
 def check_minority(lab, node, before):
-    """It is alone, fenced, alive, not ready, and knows when that was found."""
-    figures = Figures(node)
-    assert figures.value("erlmcp_serving") == 0
-    assert figures.value("erlmcp_in_minority") == 1
-    assert figures.value("erlmcp_node_state", state="fenced") == 1
-    assert figures.value("erlang_cluster_members") == 1
-    assert figures.value("erlang_expected_members") == 3
-    assert figures.value("erlang_up", node=node.name) == 1
+    """Check that the node reports being isolated, fenced, live and not ready, and the detection time."""
+    metrics = Figures(node)
+    assert metrics.value("erlmcp_serving") == 0
+    assert metrics.value("erlmcp_in_minority") == 1
+    assert metrics.value("erlmcp_node_state", state="fenced") == 1
+    assert metrics.value("erlang_cluster_members") == 1
+    assert metrics.value("erlang_expected_members") == 3
+    assert metrics.value("erlang_up", node=node.name) == 1
     for other in lab.others(node):
-        assert figures.value("erlang_up", node=other.name) == 0, other
-        assert grown(before, figures, "erlmcp_member_losses_total", node=other.name) == 1
-    assert grown(before, figures, "erlmcp_partition_detection_seconds_count") == 1
-    assert 0.5 < grown(before, figures, "erlmcp_partition_detection_seconds_sum") < 15
-    assert grown(before, figures, "erlmcp_fence_seconds_count") == 1
-    assert figures.value("erlmcp_partition_active") == 1
-    assert grown(before, figures, "erlmcp_shutdown_countdowns_total", outcome="begun") == 1
+        assert metrics.value("erlang_up", node=other.name) == 0, other
+        assert increase(before, metrics, "erlmcp_member_losses_total", node=other.name) == 1
+    assert increase(before, metrics, "erlmcp_partition_detection_seconds_count") == 1
+    assert 0.5 < increase(before, metrics, "erlmcp_partition_detection_seconds_sum") < 15
+    assert increase(before, metrics, "erlmcp_fence_seconds_count") == 1
+    assert metrics.value("erlmcp_partition_active") == 1
+    assert increase(before, metrics, "erlmcp_shutdown_countdowns_total", outcome="begun") == 1
     assert get(node, "/livez") == (200, "alive\n")
     code, text = get(node, "/readyz")
     assert code == 503 and text.startswith("not ready: no_majority: "), text
@@ -110,44 +110,44 @@ def check_minority(lab, node, before):
     health = json.loads(text)
     assert code == 503 and health["reason"] == "no_majority" and health["live"], text
     assert health["reachable"] == 1 and health["needed"] == 2 and "RB-008" in health["remedy"]
-    return figures
+    return metrics
 
 
 def check_majority(nodes, lost, before):
-    """They serve, miss one, and the one that took over says how long that took."""
+    """Check that the nodes serve without `lost`, and that the new leader reports the failover time."""
     takeovers = 0
     for node in nodes:
-        figures = Figures(node)
-        assert figures.value("erlmcp_serving") == 1
-        assert figures.value("erlang_up", node=lost.name) == 0
-        assert figures.value("erlang_cluster_members") == 2
-        assert grown(before[node], figures, "erlmcp_partition_detection_seconds_count") == 1
-        assert grown(before[node], figures, "erlmcp_raft_leader_changes_total") == 1
-        n = grown(before[node], figures, "erlmcp_takeover_seconds_count")
+        metrics = Figures(node)
+        assert metrics.value("erlmcp_serving") == 1
+        assert metrics.value("erlang_up", node=lost.name) == 0
+        assert metrics.value("erlang_cluster_members") == 2
+        assert increase(before[node], metrics, "erlmcp_partition_detection_seconds_count") == 1
+        assert increase(before[node], metrics, "erlmcp_raft_leader_changes_total") == 1
+        n = increase(before[node], metrics, "erlmcp_takeover_seconds_count")
         takeovers += n
-        assert n == figures.value("erlmcp_raft_leading")
-        assert n == grown(before[node], figures, "erlmcp_fence_margin_seconds_count")
-        margin = grown(before[node], figures, "erlmcp_fence_margin_seconds_sum")
+        assert n == metrics.value("erlmcp_raft_leading")
+        assert n == increase(before[node], metrics, "erlmcp_fence_margin_seconds_count")
+        margin = increase(before[node], metrics, "erlmcp_fence_margin_seconds_sum")
         assert n == 0 or margin >= 0.01, margin
         assert json.loads(get(node, "/health")[1])["reason"] == "member_lost"
     assert takeovers == 1
 
 
 def check_healed(lab, node, before):
-    """It counts one partition that healed by itself."""
-    figures = check_whole(lab, node)
-    assert grown(before, figures, "erlmcp_partitions_total") == 1
-    assert grown(before, figures, "erlmcp_partition_recoveries_total", kind="automatic") == 1
-    assert figures.value("erlmcp_partition_recoveries_total", kind="manual") == 0
-    assert figures.value("erlmcp_auto_recovery_success_ratio") == 1
-    assert grown(before, figures, "erlmcp_heal_seconds_count") == 1
-    assert grown(before, figures, "erlmcp_partition_duration_seconds_count") == 1
-    told = node.run("erlmcp-admin", "metrics", "runbook").stdout
-    assert "Partition Detection Time  < 30 sec" in told and "NO" not in told, told
+    """Check that the node counts one partition with automatic recovery."""
+    metrics = check_healthy(lab, node)
+    assert increase(before, metrics, "erlmcp_partitions_total") == 1
+    assert increase(before, metrics, "erlmcp_partition_recoveries_total", kind="automatic") == 1
+    assert metrics.value("erlmcp_partition_recoveries_total", kind="manual") == 0
+    assert metrics.value("erlmcp_auto_recovery_success_ratio") == 1
+    assert increase(before, metrics, "erlmcp_heal_seconds_count") == 1
+    assert increase(before, metrics, "erlmcp_partition_duration_seconds_count") == 1
+    report = node.run("erlmcp-admin", "metrics", "runbook").stdout
+    assert "Partition Detection Time  < 30 sec" in report and "NO" not in report, report
 
 
 def promtool(text):
-    """What it has to say; "" when it is not here."""
+    """Return the output of `promtool check metrics`, or "" if promtool is not installed."""
     if not shutil.which("promtool"):
         return ""
     done = subprocess.run(["promtool", "check", "metrics"], input=text, capture_output=True,
@@ -155,35 +155,35 @@ def promtool(text):
     return done.stdout + done.stderr
 
 
-def test_a_partition():
-    """a partition is told by all who see it: lost, fenced, taken over, healed"""
-    with Lab(3, **PATIENT) as lab:
+def test_partition_metrics():
+    """metrics report partition detection, fencing, failover and recovery"""
+    with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
         leader = lab.leader()
         others = lab.others(leader)
-        before = {node: check_whole(lab, node) for node in lab.nodes}
+        before = {node: check_healthy(lab, node) for node in lab.nodes}
         lab.isolate(leader)
         lab.wait_until(lambda: Figures(leader).value("erlmcp_fenced") == 1, 60,
-                       f"{leader} says that it is fenced")
+                       f"{leader} reports that it is fenced")
         lab.wait_until(lambda: Figures(leader).value("erlang_cluster_members") == 1, 60,
-                       f"{leader} has lost both")
-        figures = check_minority(lab, leader, before[leader])
-        assert promtool(figures.text) == "", promtool(figures.text)
+                       f"{leader} cannot reach either peer")
+        metrics = check_minority(lab, leader, before[leader])
+        assert promtool(metrics.text) == "", promtool(metrics.text)
         lab.wait_serving(*others, timeout=60)
         check_majority(others, leader, before)
         lab.heal()
         lab.wait_all_see_all(timeout=60)
         for node in lab.nodes:
             lab.wait_until(lambda node=node:
-                           grown(before[node], Figures(node), "erlmcp_in_sync_seconds_count") == 1,
-                           60, f"{node} saw all members in step")
+                           increase(before[node], Figures(node), "erlmcp_in_sync_seconds_count") == 1,
+                           60, f"{node} reports all members in sync")
             check_healed(lab, node, before[node])
 
 
-def test_an_operator_who_helps():
-    """what an operator does during a partition makes it a manual recovery"""
-    with Lab(3, **PATIENT) as lab:
+def test_manual_recovery_metrics():
+    """operator intervention during a partition counts as a manual recovery"""
+    with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
         lab.wait_all_see_all(timeout=60)
         first, second, third = lab.nodes
@@ -194,19 +194,19 @@ def test_an_operator_who_helps():
         lab.heal()
         lab.wait_all_see_all(timeout=60)
 
-        def ended(node, kind):
+        def recoveries(node, kind):
             return Figures(node).value("erlmcp_partition_recoveries_total", kind=kind)
-        lab.wait_until(lambda: ended(first, "manual") == 1, 60, f"{first} counts a manual one")
-        lab.wait_until(lambda: ended(second, "automatic") > 0, 60, f"{second} an automatic one")
-        assert ended(second, "manual") == 0
-        figures = Figures(first)
-        assert figures.value("erlmcp_manual_recovery_seconds_count") == 1
-        assert figures.value("erlmcp_runbook_target", metric="manual_recovery_seconds") == 300
-        assert figures.value("erlmcp_runbook_value", metric="manual_recovery_seconds") < 300
+        lab.wait_until(lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery")
+        lab.wait_until(lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery")
+        assert recoveries(second, "manual") == 0
+        metrics = Figures(first)
+        assert metrics.value("erlmcp_manual_recovery_seconds_count") == 1
+        assert metrics.value("erlmcp_runbook_target", metric="manual_recovery_seconds") == 300
+        assert metrics.value("erlmcp_runbook_value", metric="manual_recovery_seconds") < 300
 
 
-def test_the_door_itself():
-    """the HTTP port speaks OpenMetrics, and bears strangers"""
+def test_http_endpoint():
+    """the HTTP port serves OpenMetrics and withstands hostile clients"""
     with Lab(1, ERLMCP_HTTP_CONNECTIONS="1") as lab:
         lab.start()
         lab.wait_serving(timeout=60)
@@ -216,23 +216,23 @@ def test_the_door_itself():
         assert "# TYPE erlmcp_partitions counter\n" in text
         assert "# UNIT process_cpu_seconds seconds\n" in text
         assert Figures(node).value("node_network_receive_errors_total", device="lo") == 0
-        done = node.shell(sys.executable, "-c", PESTER, lab.fabric.address(node.host))
+        done = node.shell(sys.executable, "-c", HOSTILE_CLIENT, lab.fabric.address(node.host))
         assert done.returncode == 0, done.stderr
-        figures = Figures(node)
-        assert figures.value("erlmcp_http_requests_total", code="405") == 1
-        assert figures.value("erlmcp_http_requests_total", code="404") == 1
-        assert figures.value("erlmcp_http_displaced_connections_total") > 0
-        assert figures.value("erlmcp_loading") == 0
-        # The quickest of some, on a busy machine.
+        metrics = Figures(node)
+        assert metrics.value("erlmcp_http_requests_total", code="405") == 1
+        assert metrics.value("erlmcp_http_requests_total", code="404") == 1
+        assert metrics.value("erlmcp_http_displaced_connections_total") > 0
+        assert metrics.value("erlmcp_loading") == 0
+        # Retry, because a single scrape can be slow on a busy machine.
         lab.wait_until(lambda: Figures(node).value("erlmcp_scrape_render_seconds") < 0.1, 60,
-                       "figures are put together in a moment")
+                       "metrics render within 100 ms")
         lab.wait_until(lambda: Figures(node).value("erlmcp_data_disk_free_bytes"), 60,
-                       "the disk was looked at")
+                       "free disk space is reported")
 
 
-# Pauses the other members, so that nobody takes the leadership over, orders the node to stop and asks
-# until nobody answers: prints each kind of answer once.
-FOLLOW = """
+# Pause the peers to block leadership transfer, send SIGTERM to the node, and poll until its port
+# closes. Print each distinct response once.
+POLL_SHUTDOWN = """
 import http.client, json, os, signal, sys
 
 def ask(path):
@@ -263,28 +263,28 @@ except (OSError, http.client.HTTPException):
 """
 
 
-def test_a_node_that_stops():
-    """a node that was told to stop is alive and not ready, and says so until it is gone"""
-    with Lab(3, **PATIENT) as lab:
+def test_health_during_shutdown():
+    """a stopping node reports live but not ready until it exits"""
+    with Lab(3, **RELAXED_TIMEOUTS) as lab:
         lab.start()
         lab.wait_all_see_all()
         node = lab.leader()
-        done = node.shell(sys.executable, "-c", FOLLOW, lab.fabric.address(node.host),
+        done = node.shell(sys.executable, "-c", POLL_SHUTDOWN, lab.fabric.address(node.host),
                           *[str(one.pid()) for one in [node, *lab.others(node)]])
         assert node.wait_exit() == 0
-        told = done.stdout.splitlines()
+        report = done.stdout.splitlines()
         assert done.returncode == 0, done.stderr
-        assert told[0] == "/readyz 200 ready", told
-        stopping = [line for line in told[1:] if "stopping" in line]
-        assert [line for line in stopping if line.startswith("/readyz 503 not ready: stopping: ")], told
-        assert "/livez 200 alive" in told, told
-        # It takes the order in a later turn of its loop, and does not take it back.
-        after = told[told.index(stopping[0]):]
-        assert not [line for line in after if "ready: ok" in line or " ok" in line], told
+        assert report[0] == "/readyz 200 ready", report
+        stopping = [line for line in report[1:] if "stopping" in line]
+        assert [line for line in stopping if line.startswith("/readyz 503 not ready: stopping: ")], report
+        assert "/livez 200 alive" in report, report
+        # The signal is handled in a later loop iteration. After that, the node never reports ready.
+        after = report[report.index(stopping[0]):]
+        assert not [line for line in after if "ready: ok" in line or " ok" in line], report
 
 
-# Asks as soon as the port is there, until the node is ready: prints each kind of answer once.
-AWAIT = """
+# Poll until the node is ready. Print each distinct response once.
+POLL_STARTUP = """
 import http.client, json, sys, time
 
 def ask(path):
@@ -306,23 +306,23 @@ while not any(line.startswith("/readyz 200") for line in told) and time.monotoni
         try:
             now = ask(path)
         except (OSError, http.client.HTTPException):
-            break  # not open yet, or handed over to the loop just now
+            break  # the port is not open yet, or is being transferred to the event loop
         if now not in told:
             told.append(now)
 print("\\n".join(told))
 """
 
-SEGMENT = re.compile(r"\d+-\d+")  # a closed file of the log
+SEGMENT = re.compile(r"\d+-\d+")  # a closed log segment
 
 
 def slow_to_open(path):
-    """The command under which a program waits for some seconds before it opens this file."""
+    """Return a command prefix that delays the first open of this file by four seconds."""
     return ("strace", "-D", "-f", "-qqq", "-o", "/dev/null", "-P", path, "-e", "trace=openat",
             "-e", "signal=none", "-e", "inject=openat:delay_enter=4000000:when=1")
 
 
-def test_a_node_that_loads():
-    """a node that still reads its state answers that it lives and is not ready"""
+def test_health_during_loading():
+    """a node that is loading its state reports live but not ready"""
     needs_strace()
     with Lab(1) as lab:
         lab.start()
@@ -332,14 +332,14 @@ def test_a_node_that_loads():
         log = os.path.join(node.data, "raft")
         first = sorted(name for name in os.listdir(log) if SEGMENT.fullmatch(name))[0]
         node.start(under=slow_to_open(os.path.join(log, first)))
-        done = node.shell(sys.executable, "-c", AWAIT, lab.fabric.address(node.host), timeout=150)
-        told = done.stdout.splitlines()
+        done = node.shell(sys.executable, "-c", POLL_STARTUP, lab.fabric.address(node.host), timeout=150)
+        report = done.stdout.splitlines()
         assert done.returncode == 0, done.stderr
-        loading = [line for line in told if "loading" in line and not line.startswith("/metrics")]
-        assert [line for line in loading if line.startswith("/readyz 503 not ready: loading")], told
-        assert [line for line in loading if line.startswith("/health 503 True False loading")], told
-        assert "/livez 200 alive" in told and "/metrics 200 erlmcp_loading 1" in told, told
-        assert told[-1].startswith("/readyz 200 ready"), told
+        loading = [line for line in report if "loading" in line and not line.startswith("/metrics")]
+        assert [line for line in loading if line.startswith("/readyz 503 not ready: loading")], report
+        assert [line for line in loading if line.startswith("/health 503 True False loading")], report
+        assert "/livez 200 alive" in report and "/metrics 200 erlmcp_loading 1" in report, report
+        assert report[-1].startswith("/readyz 200 ready"), report
         assert Figures(node).value("erlmcp_loading") == 0
         assert Figures(node).value("erlmcp_load_seconds") > 1
 

@@ -1,6 +1,6 @@
-"""The lab itself: its faults really happen, and nothing of it stays behind.
+"""Tests of the lab's fault injection and cleanup.
 
-Hosts 1 to 3 as drawn in fabric.py; small programs (probe.py) stand in for nodes.
+The topology is described in fabric.py. The hosts run probe.py instead of erlmcp.
 """
 
 import os
@@ -16,11 +16,11 @@ import tap
 from lab import PATIENCE_S, Lab, wait_until
 
 PROBE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "probe.py")
-QUIET_S = 0.3  # longer than the lines of these stories delay
+QUIET_S = 0.3  # longer than any link delay in these tests
 
 
 class Probe:
-    """A running probe whose output lines are awaited."""
+    """A running probe.py process with line-based input and output."""
 
     def __init__(self, lab, host, *arguments):
         self.process = subprocess.Popen(
@@ -29,11 +29,11 @@ class Probe:
         self.lines = []
         self.rest = b""
 
-    def say(self, line):
+    def send_line(self, line):
         self.process.stdin.write(line.encode() + b"\n")
 
     def read(self, timeout):
-        """Take in what arrives within the timeout; False when nothing did."""
+        """Buffer the available output. Return False on timeout or end of file."""
         if not select.select([self.process.stdout], [], [], timeout)[0]:
             return False
         chunk = os.read(self.process.stdout.fileno(), 65536)
@@ -43,7 +43,7 @@ class Probe:
         return bool(chunk)
 
     def line(self, timeout=PATIENCE_S):
-        """The next line; None when none comes."""
+        """Return the next line, or None on timeout or end of file."""
         while not self.lines:
             if not self.read(timeout):
                 return None
@@ -75,11 +75,11 @@ def wait_pings(lab, *pairs):
 
 
 def packets(lab, count, every_ms):
-    """Send numbered packets from host 1 to host 2: [(number, milliseconds under way)]."""
+    """Send numbered packets from host 1 to host 2. Return [(number, delay in milliseconds)]."""
     sink = Probe(lab, 2, "sink", lab.fabric.address(2))
     assert sink.line() == "ready"
     Probe(lab, 1, "send", lab.fabric.address(2), str(count), str(every_ms)).wait()
-    # The observer reaches everybody: what it sends last has been behind all that is under way.
+    # Once traffic has drained, send an end marker from the observer, which reaches every host.
     while sink.read(QUIET_S):
         pass
     Probe(lab, 0, "end", lab.fabric.address(2)).wait()
@@ -94,77 +94,77 @@ def packets(lab, count, every_ms):
     return [packet for packet in arrived if packet[0] != probe.END]
 
 
-def cuts_and_heals(mode):
+def check_partition_and_heal(mode):
     with make_lab(mode) as lab:
-        everyone = [(a, b) for a in (1, 2, 3) for b in (1, 2, 3) if a != b]
-        wait_pings(lab, *everyone)
+        all_pairs = [(a, b) for a in (1, 2, 3) for b in (1, 2, 3) if a != b]
+        wait_pings(lab, *all_pairs)
         lab.isolate(1)
         assert not pings(lab, 1, 2) and not pings(lab, 3, 1)
-        wait_pings(lab, (2, 3), (0, 1), (0, 2), (0, 3))  # the observer sees all
+        wait_pings(lab, (2, 3), (0, 1), (0, 2), (0, 3))  # the observer reaches every host
         lab.heal()
-        wait_pings(lab, *everyone)
+        wait_pings(lab, *all_pairs)
         lab.cut(1, 3)
         assert not pings(lab, 1, 3)
-        wait_pings(lab, (1, 2), (3, 2))  # a bridge node
+        wait_pings(lab, (1, 2), (3, 2))  # host 2 still reaches both
 
 
-def silence(mode):
-    """A connection over a cut goes silent, is not reset, and goes on when the cut heals."""
+def check_silent_partition(mode):
+    """Check that a partition stalls a connection without resetting it, until it heals."""
     with make_lab(mode) as lab:
         echo = Probe(lab, 2, "echo", lab.fabric.address(2))
         assert echo.line() == "ready"
         talk = Probe(lab, 1, "talk", lab.fabric.address(2))
         assert talk.line() == "connected"
-        talk.say("before")
+        talk.send_line("before")
         assert talk.line() == "before"
         lab.isolate(2)
-        talk.say("during")
-        assert talk.line(timeout=1) is None, "silence: neither an answer nor an error"
+        talk.send_line("during")
+        assert talk.line(timeout=1) is None, "expected neither a response nor an error"
         lab.heal()
-        assert talk.line() == "during", "TCP sends again what the cut swallowed"
+        assert talk.line() == "during", "TCP retransmits the dropped data"
 
 
-def test_bridge_cuts():
-    """a bridge cuts one host off, one pair apart, and heals"""
-    cuts_and_heals("bridge")
+def test_bridge_partitions():
+    """bridge mode can isolate a host, separate a pair and heal"""
+    check_partition_and_heal("bridge")
 
 
-def test_wire_cuts():
-    """a wire cuts one host off, one pair apart, and heals"""
-    cuts_and_heals("wire")
+def test_wire_partitions():
+    """wire mode can isolate a host, separate a pair and heal"""
+    check_partition_and_heal("wire")
 
 
-def test_bridge_silence():
-    """a cut on the bridge is silent, and a connection outlives it"""
-    silence("bridge")
+def test_bridge_silent_partition():
+    """a connection survives a silent partition in bridge mode"""
+    check_silent_partition("bridge")
 
 
-def test_wire_silence():
-    """a cut on the wire is silent, and a connection outlives it"""
-    silence("wire")
+def test_wire_silent_partition():
+    """a connection survives a silent partition in wire mode"""
+    check_silent_partition("wire")
 
 
 def one_way(mode):
     with make_lab(mode) as lab:
         lab.cut_oneway(2, 1)
-        assert len(packets(lab, 20, 1)) == 20, "the other direction is whole"
+        assert len(packets(lab, 20, 1)) == 20, "the other direction is unaffected"
         lab.heal()
         lab.cut_oneway(1, 2)
-        assert packets(lab, 20, 1) == [], "the cut direction is dead"
+        assert packets(lab, 20, 1) == [], "the blocked direction delivers nothing"
 
 
 def test_bridge_one_way():
-    """a one-way cut on the bridge stops one direction only"""
+    """a one-way partition in bridge mode blocks only one direction"""
     one_way("bridge")
 
 
 def test_wire_one_way():
-    """a one-way cut on the wire stops one direction only"""
+    """a one-way partition in wire mode blocks only one direction"""
     one_way("wire")
 
 
 def test_bridge_counts_what_it_drops():
-    """the bridge counts the frames that a cut swallowed"""
+    """the bridge counts the frames dropped by a partition"""
     with make_lab("bridge") as lab:
         assert lab.fabric.dropped() == 0
         lab.cut_oneway(1, 2)
@@ -172,15 +172,15 @@ def test_bridge_counts_what_it_drops():
         assert lab.fabric.dropped() == 20
 
 
-def test_noisy_cut():
-    """a noisy cut answers with a reset at once"""
+def test_rejecting_partition():
+    """a rejecting partition resets connections immediately"""
     with make_lab("bridge") as lab:
         echo = Probe(lab, 2, "echo", lab.fabric.address(2))
         assert echo.line() == "ready"
         talk = Probe(lab, 1, "talk", lab.fabric.address(2))
         assert talk.line() == "connected"
         lab.refuse(1, 2)
-        talk.say("anyone")
+        talk.send_line("anyone")
         answer = talk.line()
         assert answer is not None and ("reset" in answer or answer == "closed"), answer
         lab.accept()
@@ -189,7 +189,7 @@ def test_noisy_cut():
 
 
 def test_interface():
-    """an interface vanishes and returns, also with another address"""
+    """an interface can go down, come up and change its address"""
     for mode in ("bridge", "wire"):
         with make_lab(mode) as lab:
             lab.fabric.interface(1, up=False)
@@ -204,7 +204,7 @@ def test_interface():
 
 
 def test_wire_delay_and_jitter():
-    """the wire delays each frame by what it was told, and keeps their order"""
+    """wire mode applies the configured delay and jitter without reordering"""
     with make_lab("wire") as lab:
         lab.shape(delay_ms=40, jitter_ms=30)
         arrived = packets(lab, 100, 2)
@@ -215,7 +215,7 @@ def test_wire_delay_and_jitter():
 
 
 def test_wire_loss_from_a_seed():
-    """the wire loses what the seed says: the same frames in each run, others with another seed"""
+    """packet loss in wire mode is determined by the seed"""
     def numbers(seed):
         with make_lab("wire", seed=seed) as lab:
             lab.shape(loss=0.2)
@@ -226,20 +226,20 @@ def test_wire_loss_from_a_seed():
 
 
 def test_wire_duplicates_and_reorders():
-    """the wire duplicates and reorders"""
+    """wire mode duplicates and reorders packets"""
     with make_lab("wire") as lab:
         lab.shape(duplicate=0.2, reorder=0.1)
         numbers = [number for number, _ in packets(lab, 200, 1)]
         assert set(numbers) == set(range(200)), "nothing is lost"
-        assert 210 < len(numbers) < 280, "copies"
+        assert 210 < len(numbers) < 280, "some packets are duplicated"
         count = lab.fabric.count(1, 2)
         assert count["duplicated"] == len(numbers) - 200 and count["reordered"] > 5, count
         first_seen = list(dict.fromkeys(numbers))
-        assert first_seen != sorted(first_seen), "some were overtaken"
+        assert first_seen != sorted(first_seen), "some packets are reordered"
 
 
 def test_cleans_up():
-    """nothing stays behind: neither after an end, nor after TERM, nor after KILL"""
+    """namespaces are removed after a normal exit, SIGTERM and SIGKILL"""
     make_lab("bridge").close()
     mine = f"lab-{os.getpid()}-"
     assert not [name for name in fabric.namespaces() if name.startswith(mine)]
@@ -260,14 +260,14 @@ def test_cleans_up():
 
 
 def test_loopback():
-    """without namespaces the lab says so and gives loopback addresses"""
+    """loopback mode assigns loopback addresses and rejects partitions"""
     lab = Lab(3, mode="loopback")
     net = lab.fabric.address(1).rsplit(".", 1)[0]  # another lab may have the first one
     assert [node.name.split("@")[1] for node in lab.nodes] == [f"{net}.{n}" for n in (1, 2, 3)], lab.nodes[0].name
     assert net.startswith("127.0."), net
     try:
         lab.isolate(1)
-        raise AssertionError("a cut on loopback was not refused")
+        raise AssertionError("loopback mode did not reject a partition")
     except RuntimeError:
         pass
     lab.close()

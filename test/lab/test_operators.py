@@ -1,14 +1,14 @@
-"""An agent looks after the cluster with tools, as an operator does with erlmcp-admin."""
+"""The MCP admin tools, which expose erlmcp-admin commands to agents."""
 
 from mcp import Client, Tools
 
 import tap
 
-LOOKS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_whatif", "erlmcp_sync", "erlmcp_consistency"}
+READ_ONLY_TOOLS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_whatif", "erlmcp_sync", "erlmcp_consistency"}
 
 
-def offered(lab):
-    """Tools of ours that a client finds."""
+def admin_tools(lab):
+    """Return the names of the admin tools that a client can list."""
     client = Client("v2", lab.url)
     try:
         return {name for name in client.tools() if name.startswith("erlmcp_")}
@@ -16,36 +16,36 @@ def offered(lab):
         client.close()
 
 
-def test_an_agent_sees_what_an_operator_sees():
-    """each tool answers as its command does, and a wrong question is refused before it is asked"""
+def test_admin_tools_match_commands():
+    """each admin tool returns its command's output, and invalid arguments are rejected"""
     with Tools(ERLMCP_MCP_OPERATOR="true", ERLMCP_MCP_OPERATOR_CHANGES="true") as lab:
         client = Client("v2", lab.url)
         names = [node.name for node in lab.nodes]
 
-        def ask(tool, **arguments):
+        def call_tool(tool, **arguments):
             result = client.end(client.call(tool, **arguments))["result"]
             assert not result.get("isError"), result
             return result["content"][0]["text"]
 
         for tool, arguments in (("erlmcp_status", {}), ("erlmcp_sync", {}), ("erlmcp_timeline", {"since": "1h"})):
-            told = ask(tool, **arguments)
-            assert all(name in told for name in names), told
+            report = call_tool(tool, **arguments)
+            assert all(name in report for name in names), report
         for tool, word in (("erlmcp_explain", "erlmcp1"), ("erlmcp_full_sync", "ok"),
                            ("erlmcp_consistency", "status => consistent")):
-            told = ask(tool)
-            assert word in told, told
-        told = ask("erlmcp_whatif", cut=f"-{names[0]} -{names[1]}")
-        assert told.startswith("Nobody would serve"), told
+            report = call_tool(tool)
+            assert word in report, report
+        report = call_tool("erlmcp_whatif", cut=f"-{names[0]} -{names[1]}")
+        assert report.startswith("Nobody would serve"), report
         for cut in ("--html=/tmp/x", "a,b|c --json"):
             assert "/cut" in client.text(client.call("erlmcp_whatif", cut=cut))
         client.close()
-        assert offered(lab) == LOOKS | {"erlmcp_full_sync"}
+        assert admin_tools(lab) == READ_ONLY_TOOLS | {"erlmcp_full_sync"}
 
 
-def test_looking_is_not_changing():
-    """who may look finds no tool that changes something"""
+def test_read_only_admin_tools():
+    """read-only admin access lists no mutating tools"""
     with Tools(ERLMCP_MCP_OPERATOR="true") as lab:
-        assert offered(lab) == LOOKS
+        assert admin_tools(lab) == READ_ONLY_TOOLS
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""The pages that browsers get, in a real Chromium: what a node shows of its cluster, and the timeline of an incident.
+"""The dashboard and the incident timeline, tested in Chromium.
 
-With PICTURES=FOLDER the pictures of the documentation are written there: `make pictures`."""
+PICTURES=DIRECTORY saves the documentation's screenshots there. See `make pictures`."""
 
 import base64
 import os
@@ -14,26 +14,26 @@ from test_gateway_nodes import Apart
 
 PORT = 8080
 URL = f"http://localhost:{PORT}/"
-DESK = {"width": 1180}
-TRIES = 5  # of a busy machine
+DESKTOP = {"width": 1180}
+TRIES = 5  # allows for a busy machine
 WORK = "[erlmcp_session:create(#{client => N}) || N <- lists:seq(1, 300)], ok."
 SCRIPTS = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "src")
 
 
-def headline(browser, words):
-    browser.await_text(words, "h1")
+def headline(browser, expected):
+    browser.await_text(expected, "h1")
 
 
-def keep(browser, name, whole=True):
-    """A picture for the documentation, when they are wanted."""
-    folder = os.environ.get("PICTURES")
-    if folder:
-        os.makedirs(folder, exist_ok=True)
-        browser.picture(os.path.join(folder, name + os.environ.get("PICTURES_AS", ".webp")), whole)
+def save_screenshot(browser, name, whole=True):
+    """Save a screenshot for the documentation if PICTURES is set."""
+    directory = os.environ.get("PICTURES")
+    if directory:
+        os.makedirs(directory, exist_ok=True)
+        browser.picture(os.path.join(directory, name + os.environ.get("PICTURES_AS", ".webp")), whole)
 
 
 def check(browser, *schemes):
-    """Nothing is wrong with what the page shows now, in this light."""
+    """Check the page for accessibility violations in each color scheme, and for browser errors."""
     for scheme in schemes:
         browser.scheme(scheme)
         found = browser.faults()
@@ -42,12 +42,12 @@ def check(browser, *schemes):
 
 
 def shown_after_ms(browser):
-    """For how long the node had been in its state when the page first said so."""
+    """Return the delay between the node's state change and its display on the page."""
     return browser.run("return window.first")
 
 
-def cut_and_heal(lab, node, browser):
-    """Isolate a node whose page is open: the page says so and why; heal it, and the page says that, too."""
+def isolate_and_check(lab, node, browser):
+    """Isolate the node and check that its open dashboard shows the partition and its cause."""
     browser.run("""
         window.first = null;
         new MutationObserver((_, self) => {
@@ -57,20 +57,20 @@ def cut_and_heal(lab, node, browser):
         }).observe(document.getElementById('verdict'), {subtree: true, childList: true, characterData: true});""")
     lab.isolate(node)
     headline(browser, "This node is cut off, and serves nobody")
-    wait_until(lambda: shown_after_ms(browser) is not None, 10, "the page notes when it said so")
+    wait_until(lambda: shown_after_ms(browser) is not None, 10, "the page records the display delay")
     assert "hears nobody" in browser.text("#verdict") and "RB-008" in browser.text("#verdict")
     browser.await_text("not heard for", "#members")
     assert browser.text("#hearing").count("✕") == 2 and browser.text("#hearing").count("?") == 4
 
 
 def test_live():
-    """a cut appears on the page of the node within a second, and its end; people with a screen reader are told as well"""
+    """the dashboard shows a partition within a second, shows recovery, and stays accessible"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_OPERATOR="true") as lab:
         lab.start()
         lab.wait_all_see_all()
         node = lab.follower()
         browser = Browser(node)
-        browser.size(**DESK)
+        browser.size(**DESKTOP)
         browser.open(URL)
         headline(browser, "All 3 members serve")
         browser.await_text("6 tools", "#offers")
@@ -81,10 +81,10 @@ def test_live():
         while not shown or (min(shown) > 1000 and len(shown) < TRIES):
             if shown:
                 tap.retried("status page update", f"the partition was shown after {shown[-1]} ms")
-            cut_and_heal(lab, node, browser)
+            isolate_and_check(lab, node, browser)
             shown.append(shown_after_ms(browser))
             if len(shown) == 1:
-                keep(browser, "cut")
+                save_screenshot(browser, "cut")
                 check(browser, "dark", "light")
             lab.heal()
             headline(browser, "All 3 members serve")
@@ -93,19 +93,19 @@ def test_live():
         node.insist(WORK)
         lab.others(node)[0].kill9()
         headline(browser, "Serving without")
-        wait_until(lambda: re.search(r"not heard for [2-9]\S* s", browser.text("#members")), 30, "it is lost for seconds")
-        keep(browser, "live")
+        wait_until(lambda: re.search(r"not heard for [2-9]\S* s", browser.text("#members")), 30, "the outage lasts two seconds")
+        save_screenshot(browser, "live")
         browser.size(**PHONE)
         assert browser.run("return document.documentElement.scrollWidth") <= PHONE["width"]
         check(browser, "dark")
-        keep(browser, "phone", whole=False)
+        save_screenshot(browser, "phone", whole=False)
 
-        # The browser is honest about itself: what it shows is old.
+        # The page must indicate that its data is stale.
         node.kill9()
         browser.await_text("This browser does not reach the node", "#silence")
         found = browser.faults()
         assert not found, found
-        browser.errors()  # of connections that were refused, which is true
+        browser.errors()  # discard the expected connection errors
         node.start()
         wait_until(lambda: browser.text("#silence") == "", 30, "the page is live again")
         headline(browser, "Serving without")
@@ -113,7 +113,7 @@ def test_live():
 
 
 class Loopback(Apart):
-    """With pages for browsers on their hosts."""
+    """A cluster that serves HTTP on each host's loopback interface."""
 
     def serve(self, *up):
         self.settings["ERLMCP_HTTP_INTERFACE"] = "127.0.0.1"
@@ -121,27 +121,27 @@ class Loopback(Apart):
 
 
 def test_servers():
-    """MCP servers of others are there: what works, and why something does not"""
+    """the dashboard shows each upstream's state and the reason for a failure"""
     with Loopback(1, good=python("good"), bad={"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}).serve("good") as lab:
         browser = Browser(lab.nodes[0])
-        browser.size(**DESK)
+        browser.size(**DESKTOP)
         browser.open(URL)
         browser.await_text("exited 7", "#servers")
         assert re.search(r"good 1\s+up", browser.text("#servers")), browser.text("#servers")
         check(browser, "light", "dark")
-        keep(browser, "servers")
+        save_screenshot(browser, "servers")
         browser.close()
 
 
-def ask(node, path="/", *fields):
-    """(status code, headers) as curl sees them on the node's host."""
+def http_get(node, path="/", *fields):
+    """Run curl on the node's host. Return the status code and headers."""
     done = node.shell("curl", "-s", "-o", "/dev/null", "-D", "-", *[word for field in fields for word in ("-H", field)],
                       f"http://127.0.0.1:{PORT}{path}")
     return int(done.stdout.split()[1]), done.stdout
 
 
-def test_who_may_look():
-    """who may use MCP may look, with the token as a password; nobody else, and no page of another site"""
+def test_authentication():
+    """the dashboard requires the MCP token, accepts it as a password, and rejects cross-site requests"""
     secret = "a secret"
     basic = base64.b64encode(f"anybody:{secret}".encode()).decode()
     with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOKEN=secret) as lab:
@@ -150,29 +150,29 @@ def test_who_may_look():
         node = lab.nodes[0]
         here = "Host: localhost:8080"
         for path in ("/", "/page/live.js", "/page/events", "/page/offers"):
-            code, head = ask(node, path, here)
-            assert code == 401 and "WWW-Authenticate: Basic" in head, (path, head)
-            assert ask(node, path, here, "Authorization: Basic " + basic[:-4])[0] == 401
-            assert ask(node, path, "Host: evil.example", f"Authorization: Basic {basic}")[0] == 403
-            assert ask(node, path, here, "Origin: http://evil.example", f"Authorization: Basic {basic}")[0] == 403
-        code, head = ask(node, "/", here, f"Authorization: Basic {basic}")
-        assert code == 200 and "default-src 'none'" in head and "unsafe" not in head, head
-        assert ask(node, "/", here, f"Authorization: Bearer {secret}")[0] == 200
-        # A browser sends a password along that another site's page has no right to use: not for MCP.
-        assert ask(node, "/mcp", here, f"Authorization: Basic {basic}")[0] == 401
+            code, header_block = http_get(node, path, here)
+            assert code == 401 and "WWW-Authenticate: Basic" in header_block, (path, header_block)
+            assert http_get(node, path, here, "Authorization: Basic " + basic[:-4])[0] == 401
+            assert http_get(node, path, "Host: evil.example", f"Authorization: Basic {basic}")[0] == 403
+            assert http_get(node, path, here, "Origin: http://evil.example", f"Authorization: Basic {basic}")[0] == 403
+        code, header_block = http_get(node, "/", here, f"Authorization: Basic {basic}")
+        assert code == 200 and "default-src 'none'" in header_block and "unsafe" not in header_block, header_block
+        assert http_get(node, "/", here, f"Authorization: Bearer {secret}")[0] == 200
+        # /mcp rejects Basic credentials, because browsers attach them to cross-site requests.
+        assert http_get(node, "/mcp", here, f"Authorization: Basic {basic}")[0] == 401
 
 
 def sections():
-    """All places in the runbooks that the programs and pages refer to: {runbook: places}."""
+    """Return the runbook sections that the source refers to, as {runbook: section titles}."""
     found = set()
     for path in ("cluster/explain.h", "dashboard/live.js"):
         with open(os.path.join(SCRIPTS, path), encoding="utf-8") as file:
             found |= set(re.findall(r'"(RB-\d{3}), ([^"]+)"', file.read()))
-    return {book: [place for other, place in found if other == book] for book, _ in sorted(found)}
+    return {book: [title for other, title in found if other == book] for book, _ in sorted(found)}
 
 
-def test_story():
-    """the timeline's page tells an incident in a sentence and in a picture; runbooks have what is referred to"""
+def test_timeline():
+    """the timeline page summarizes and charts an incident, and referenced runbook sections exist"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
         lab.start()
         lab.wait_all_see_all()
@@ -191,29 +191,29 @@ def test_story():
         done = node.run("erlmcp-admin", "timeline", "--html", path)
         assert done.returncode == 0, done.stderr
         browser = Browser(node)
-        browser.size(**DESK)
+        browser.size(**DESKTOP)
         browser.open(f"file://{path}")
         short = {one: one.name.split("@")[1] for one in lab.nodes}
-        said = browser.text("#summary")
-        for words in (f"{short[node]} led", f"the process of {short[other]} ended", f"{short[other]} did not answer"):
-            assert words in said, (words, said)
+        output = browser.text("#summary")
+        for expected in (f"{short[node]} led", f"the process of {short[other]} ended", f"{short[other]} did not answer"):
+            assert expected in output, (expected, output)
         states = browser.run("return [...new Set([...document.querySelectorAll('rect')].map((r) => r.className.baseVal))]")
         assert {"serving", "degraded", "fenced", "gone", "leads", "cut"} <= set(states), states
         few = browser.run("return document.querySelectorAll('tbody tr:not([hidden])').length")
         browser.run("document.querySelector('input').click()")
         assert browser.run("return document.querySelectorAll('tbody tr:not([hidden])').length") > few > 0
         browser.run("document.querySelector('input').click()")
-        keep(browser, "timeline")
+        save_screenshot(browser, "timeline")
         browser.run("document.querySelector('tbody tr:not([hidden]) button').click()")
         assert browser.run("return document.querySelectorAll('.chosen').length") == 2
         check(browser, "dark", "light")
 
-        for book, places in sections().items():
+        for book, titles in sections().items():
             browser.open(f"{URL}page/runbook.html?{book}")
             headline(browser, book)
             headings = browser.run("return [...document.querySelectorAll('[data-text]')].map((e) => e.dataset.text)")
-            for place in places:
-                assert any(heading.startswith(place) for heading in headings), (book, place, headings)
+            for title in titles:
+                assert any(heading.startswith(title) for heading in headings), (book, title, headings)
         check(browser, "light")
         browser.close()
 

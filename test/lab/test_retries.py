@@ -12,7 +12,7 @@ from mcp import PORT, Client, Tools
 from test_gateway import ERLMCP, Gateway
 from test_limits import Cluster
 from test_mcp import WRITE
-from test_mcp_failures import ask, begin
+from test_mcp_failures import curl_mcp, open_session
 from web import Handler, Web
 
 import tap
@@ -96,12 +96,12 @@ def test_resent_batch():
     batch = [{"jsonrpc": "2.0", "id": line, "method": "tools/call",
               "params": {"name": "write", "arguments": {"line": line, "steps": 0}}} for line in "ab"]
     with Tools() as lab:
-        _, headers, _ = ask(lab.nodes[0], body={"jsonrpc": "2.0", "id": 0, "method": "initialize",
+        _, headers, _ = curl_mcp(lab.nodes[0], body={"jsonrpc": "2.0", "id": 0, "method": "initialize",
                                                 "params": {"protocolVersion": "2025-03-26", "capabilities": {}}})
         for key, written in (("one", "ab"), ("two", "aabb")):
             for node in lab.nodes:
-                _, _, text = ask(node, "-H", f"Mcp-Session-Id: {headers['Mcp-Session-Id']}",
-                                 "-H", f"Idempotency-Key: {key}", body=batch)
+                _, _, text = curl_mcp(node, "-H", f"Mcp-Session-Id: {headers['Mcp-Session-Id']}",
+                                      "-H", f"Idempotency-Key: {key}", body=batch)
                 assert text.count("done") == 2, text
             assert sorted(lab.written()) == list(written), lab.written()
 
@@ -151,7 +151,7 @@ def test_keep_alive_clients_leave_a_fenced_node():
         if not lab.fabric.can_cut:
             raise tap.Skip("network namespaces are not available")
         victim, service = lab.nodes[0], Service(lab).start()
-        session = begin(victim)
+        session = open_session(victim)
         clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "modern")]
         assert [client.text(client.call("slow", steps=0)) for client in clients] == ["done", "done"]
         with socket.create_connection(("127.0.0.1", service.port), timeout=30) as idle:
@@ -160,7 +160,7 @@ def test_keep_alive_clients_leave_a_fenced_node():
             service.target = service.servers[1]
             lab.isolate(victim)
             lab.wait_states([victim], ("fenced",))
-            wait_until(lambda: ask(lab.nodes[1], *WRITE_HEADERS, body=json.loads(WRITE))[0] == 200, 30,
+            wait_until(lambda: curl_mcp(lab.nodes[1], *WRITE_HEADERS, body=json.loads(WRITE))[0] == 200, 30,
                        "the majority serves")
             texts = [client.text(client.call("write", steps=0)) for _ in range(5) for client in clients]
             assert texts == ["done"] * 10, f"{10 - texts.count('done')} of 10 calls failed: {set(texts)}"
@@ -169,12 +169,12 @@ def test_keep_alive_clients_leave_a_fenced_node():
             client.close()
 
         ping = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
-        for status, headers, _ in (ask(victim, *session, body=ping), ask(victim, *WRITE_HEADERS, body=json.loads(WRITE))):
+        for status, headers, _ in (curl_mcp(victim, *session, body=ping), curl_mcp(victim, *WRITE_HEADERS, body=json.loads(WRITE))):
             assert (status, headers.get("Connection")) == (503, "close"), (status, headers)
-        for _, headers, _ in (ask(victim, *session), ask(victim, "--request-target", "/sse")):
+        for _, headers, _ in (curl_mcp(victim, *session), curl_mcp(victim, "--request-target", "/sse")):
             assert headers.get("Connection") == "close", f"an event stream was kept alive: {headers}"
         lab.heal()
-        wait_until(lambda: "Connection" not in ask(victim, *session, body=ping)[1], 30, "keep-alive is enabled again")
+        wait_until(lambda: "Connection" not in curl_mcp(victim, *session, body=ping)[1], 30, "keep-alive is enabled again")
 
 
 if __name__ == "__main__":

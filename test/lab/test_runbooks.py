@@ -1,7 +1,6 @@
-"""The Testing sections of RB-008 and RB-010, command by command, on real nodes.
+"""Run the commands in the Testing sections of RB-008 and RB-010 on real nodes.
 
-The runbooks speak docker; a small docker of our own stands in, whose containers are the hosts of
-the lab (fabric.py): exec, logs, ps, stop, start, and a network that can be taken away.
+The runbooks use Docker. A stub maps exec, logs, ps and network commands to lab hosts (fabric.py).
 """
 
 import os
@@ -14,7 +13,7 @@ from lab import Lab, wait_until
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 DOCKER = r"""#!/bin/sh
-# docker, as far as the runbooks use it: a container's name ends with its node's number.
+# Docker stub for the runbooks. A container's name ends with its node number.
 number() { echo "$1" | sed 's/^[^0-9]*$/1/; s/.*[^0-9]//'; }
 verb=$1
 shift
@@ -47,8 +46,8 @@ esac
 """
 
 
-class Dock(Lab):
-    """Three serving nodes as containers; run() is a shell that has docker."""
+class FakeDockerLab(Lab):
+    """Three serving nodes that appear as containers to commands passed to run()."""
 
     def __init__(self, **settings):
         if fabric.why_no_namespaces():
@@ -72,77 +71,77 @@ class Dock(Lab):
         return self
 
     def run(self, command, timeout=120, **settings):
-        """Exit code and output of a line of a runbook."""
+        """Run a runbook command. Return its exit code and output."""
         path = os.path.join(self.directory, "bin") + ":/usr/sbin:/usr/bin:/sbin:/bin"
         done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, check=False,
                               timeout=timeout, cwd=TOP, env={"PATH": path, "ERLANG_COOKIE":
                                                              "lab-cookie", **settings})
         return done.returncode, done.stdout + done.stderr
 
-    def expect(self, command, *words, **settings):
-        """A line of a runbook that succeeds and says these words, if not in a busy moment then soon."""
+    def expect(self, command, *expected, **settings):
+        """Retry a runbook command until it succeeds and prints all expected strings."""
         last = []
 
-        def said():
+        def succeeded():
             last[:] = self.run(command, **settings)
-            return last[0] == 0 and all(word in last[1] for word in words)
+            return last[0] == 0 and all(word in last[1] for word in expected)
         try:
-            wait_until(said, 60)
+            wait_until(succeeded, 60)
         except AssertionError:
-            raise AssertionError(f"{command}: exit {last[0]}, not {words}: {last[1]}") from None
+            raise AssertionError(f"{command}: exit {last[0]}, not {expected}: {last[1]}") from None
 
 
 def test_rb008_detection():
     """RB-008, manual detection: names, connections, and a ping with bin/erl"""
-    with Dock() as dock:
-        dock.expect("docker exec erlmcp epmd -names", "name erlmcp at port 91")
-        dock.expect("docker exec erlmcp netstat -an | grep ESTABLISHED", "tcp")
-        dock.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
-                    "\"$ERLANG_COOKIE\" -eval \"net_adm:ping('erlmcp@127.0.0.1'), halt().\"")
-        dock.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
+    with FakeDockerLab() as lab:
+        lab.expect("docker exec erlmcp epmd -names", "name erlmcp at port 91")
+        lab.expect("docker exec erlmcp netstat -an | grep ESTABLISHED", "tcp")
+        lab.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
+                   "\"$ERLANG_COOKIE\" -eval \"net_adm:ping('erlmcp@127.0.0.1'), halt().\"")
+        lab.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
 
 
 def test_rb008_partition():
     """RB-008, simulate a network partition: minority noticed, majority continues, rejoin"""
-    with Dock() as dock:
-        dock.expect("docker network disconnect erlmcp-network erlmcp-node2")
+    with FakeDockerLab() as lab:
+        lab.expect("docker network disconnect erlmcp-network erlmcp-node2")
         line = 'docker logs erlmcp-node2 | grep "MINORITY PARTITION"'
-        wait_until(lambda: dock.run(line)[0] == 0, 60, line)
-        dock.expect("docker ps | grep erlmcp", "erlmcp-node1", "erlmcp-node3")
-        wait_until(lambda: dock.nodes[1].state() == "fenced", 60, "node 2 is fenced")
+        wait_until(lambda: lab.run(line)[0] == 0, 60, line)
+        lab.expect("docker ps | grep erlmcp", "erlmcp-node1", "erlmcp-node3")
+        wait_until(lambda: lab.nodes[1].state() == "fenced", 60, "node 2 is fenced")
         script = "./scripts/runbooks/detect-and-shutdown-minority.sh"
-        code, text = dock.run(script, ERLMCP_CONTAINER="erlmcp-node2", ERLMCP_QUORUM_SIZE="3",
-                              SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false")
+        code, text = lab.run(script, ERLMCP_CONTAINER="erlmcp-node2", ERLMCP_QUORUM_SIZE="3",
+                             SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false")
         assert code == 1 and "MINORITY PARTITION DETECTED: Will shutdown" in text, text
-        dock.expect(script, "✅ MAJORITY PARTITION: Continue operations",
-                    "This node is part of the majority partition (2 >= 2)",
-                    ERLMCP_CONTAINER="erlmcp-node1")
-        code, text = dock.run("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh")
+        lab.expect(script, "✅ MAJORITY PARTITION: Continue operations",
+                   "This node is part of the majority partition (2 >= 2)",
+                   ERLMCP_CONTAINER="erlmcp-node1")
+        code, text = lab.run("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh")
         assert code == 1 and text.startswith("unhealthy"), text
-        mark = dock.nodes[1].log.mark()
-        dock.expect("docker network connect erlmcp-network erlmcp-node2")
-        wait_until(lambda: dock.nodes[1].log.grep("Node.*connected", since=mark), 60,
+        mark = lab.nodes[1].log.mark()
+        lab.expect("docker network connect erlmcp-network erlmcp-node2")
+        wait_until(lambda: lab.nodes[1].log.grep("Node.*connected", since=mark), 60,
                    "node 2 reports its connections")
-        dock.wait_all_see_all(timeout=60)
-        dock.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
+        lab.wait_all_see_all(timeout=60)
+        lab.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
 
 
 def test_rb010_diagnosis():
     """RB-010, diagnosis and validation: every node gives the same view"""
-    with Dock() as dock:
+    with FakeDockerLab() as lab:
         for number in (1, 2, 3):
             at = f"docker exec erlmcp_node{number} /opt/erlmcp/bin/erlmcp eval"
-            dock.expect(f'{at} "length(nodes())."', "2")
-            dock.expect(f'{at} "[net_adm:ping(N) || N <- nodes()].\n"', "[pong,pong]")
-            dock.expect(f'{at} "erlmcp_cluster_membership:get_members()."', "{ok,[")
+            lab.expect(f'{at} "length(nodes())."', "2")
+            lab.expect(f'{at} "[net_adm:ping(N) || N <- nodes()].\n"', "[pong,pong]")
+            lab.expect(f'{at} "erlmcp_cluster_membership:get_members()."', "{ok,[")
 
 
 def test_rb010_script():
     """RB-010, automated test: the script passes"""
-    with Dock() as dock:
-        dock.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
-                    "Introducing partition...", "Restoring network...", "Test complete",
-                    "Before partition: 2", "During partition: 1", "After partition: 2")
+    with FakeDockerLab() as lab:
+        lab.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
+                   "Introducing partition...", "Restoring network...", "Test complete",
+                   "Before partition: 2", "During partition: 1", "After partition: 2")
 
 
 if __name__ == "__main__":

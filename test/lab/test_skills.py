@@ -16,7 +16,7 @@ TOP = os.path.dirname(os.path.dirname(CLIENTS))
 
 
 def skills(url, *version):
-    """{name: {uri: text}}, as the client read them, each file with the size and digest that it was told."""
+    """Read all skills as {name: {uri: text}}. The client verifies each file's size and digest."""
     done = subprocess.run([NODE, "skills.mjs", url, *version], cwd=CLIENTS, check=False, text=True, timeout=120,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert done.returncode == 0, done.stdout
@@ -24,7 +24,7 @@ def skills(url, *version):
 
 
 def conformance(url):
-    """What the official suite has about skills, which belongs to no revision: its summaries."""
+    """Run the official skills scenarios, which belong to no protocol revision, and yield their summaries."""
     for scenario in ("sep-2640-skills-enumeration", "sep-2640-skills-manifest"):
         done = subprocess.run([NODE, "node_modules/.bin/conformance", "server", "--url", url, "--spec-version",
                                "2026-07-28", "--force", "--scenario", scenario], cwd=CLIENTS, text=True, check=False,
@@ -33,7 +33,7 @@ def conformance(url):
 
 
 def test_runbooks():
-    """with the operator's tools come the runbooks, the same in sessions and without; their links lead somewhere"""
+    """the admin tools include the runbooks as a skill, with valid links, with and without a session"""
     if not os.path.exists(NODE):
         raise tap.Skip("the official clients are not installed: tools/node-deps.sh")
     with tempfile.TemporaryDirectory(prefix="erlmcp-skills-") as root:

@@ -1,10 +1,4 @@
-"""What the replicated state does by itself, on real nodes: sessions end when they are not used,
-and any node may answer.
-
-    node 1 ---- node 2        All on one bridge; what one node is told, the others know.
-        \\      /
-         node 3
-"""
+"""The replicated store on three real nodes: session expiry, streams and access through any node."""
 
 import json
 import os
@@ -17,13 +11,13 @@ from lab import COOKIE, NOT_SERVED, PATIENCE_S, Lab, wait_until
 from scrape import get
 from test_cluster import NAME, Cluster
 
-# What takes a map of options, and whether a call has one.
+# Match the functions that accept an options map, and a call's trailing options map.
 WRITES = re.compile(r"erlmcp_session:(create|put|unset|claim|delete|append)\(")
 OPTIONS = re.compile(r", #\{([^{}]*)\}\)$")
 
 
-def once(call):
-    """A call of the state with a request id, so that it can be asked again."""
+def with_request_id(call):
+    """Add a request ID to a store write so that it can be retried safely."""
     if not WRITES.match(call):
         return call
     identity = f'request_id => <<"{uuid.uuid4().hex}">>'
@@ -35,25 +29,25 @@ def once(call):
 
 
 class State(Cluster):
-    """A cluster that is asked about its state."""
+    """A cluster with helpers for store calls."""
 
     def ask(self, node, call):
-        """The value of a call at that node, on one line, once it is served."""
-        return " ".join(self.node(node).insist(once(call) + ".").split())
+        """Retry the call until the node serves it. Return the result on one line."""
+        return " ".join(self.node(node).insist(with_request_id(call) + ".").split())
 
     def made(self, node, call):
-        """The id that a call made."""
+        """Run the call and return the ID that it created."""
         return NAME.search(self.ask(node, call)).group(0)
 
     def everywhere(self, call, what):
-        """Await that the call says this at every running node."""
+        """Wait until the call's result contains `what` on every running node."""
         for node in self.nodes:
             if node.running():
                 wait_until(lambda n=node: what in self.ask(n, call), 60, f"{node}: {call}: {what}")
 
 
 class Clocks(State):
-    """Each node has a wall clock of its own, which can be set while it runs (wallclock.c)."""
+    """A cluster in which each node's wall clock can be changed at run time (wallclock.c)."""
 
     def __init__(self):
         super().__init__()
@@ -66,83 +60,83 @@ class Clocks(State):
         return os.path.join(self.directory, f"clock{node.host}")
 
     def set_clock(self, node, seconds):
-        """So far ahead of the others."""
+        """Set the node's clock offset in seconds."""
         with open(self.clock(node) + ".new", "w", encoding="ascii") as file:
             file.write(str(seconds))
         os.rename(self.clock(node) + ".new", self.clock(node))
 
 
 def test_wall_clocks():
-    """no step of a wall clock, and no new leader with a wrong one, ends a session or keeps it"""
+    """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
     with Clocks() as c:
         half_hour = "#{ttl_ms => 1800000}"
         made = int(c.ask(1, f"length([erlmcp_session:create(I, {half_hour}) || I <- lists:seq(1, 200)])"))
-        there = int(c.ask(1, "erlmcp_session:count()"))
-        assert there >= made == 200
+        count = int(c.ask(1, "erlmcp_session:count()"))
+        assert count >= made == 200
         leader = c.leader()
         for seconds in (3600, -7200, 0):
             c.set_clock(leader, seconds)
             mark = c.made(leader, "erlmcp_session:create(mark, #{ttl_ms => 1})")
-            # When that is gone, the leader has looked for what is over since the step.
+            # Once this session expires, the leader has run an expiry pass since the clock step.
             for node in c.nodes:
                 wait_until(lambda n=node, m=mark: m not in c.ask(n, "erlmcp_session:list()"), 60,
-                           f"{node}: what was to live for a millisecond is gone")
-            assert int(c.ask(leader, "erlmcp_session:count()")) == there, f"{seconds} s"
+                           f"{node}: the session with a 1 ms TTL expires")
+            assert int(c.ask(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
         for node in c.nodes:
-            words = rf"ALARM.*wall clock: that of {leader.name} is [0-9.]+ s ahead of the others"
-            wait_until(lambda n=node, w=words: n.log.grep(w), 60, f"{node} names whose clock is wrong")
-        # The next leader's is wrong for good.
+            pattern = rf"ALARM.*wall clock: that of {leader.name} is [0-9.]+ s ahead of the others"
+            wait_until(lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong")
+        # Give the next leader a permanently wrong clock.
         for node in c.others(leader):
             c.set_clock(node, 86400)
         leader.kill9()
-        wait_until(lambda: c.leader() in c.others(leader), PATIENCE_S, "another one leads")
+        wait_until(lambda: c.leader() in c.others(leader), PATIENCE_S, "a new leader is elected")
         brief = c.made(c.leader(), "erlmcp_session:create(brief, #{ttl_ms => 1})")
         wait_until(lambda: brief not in c.ask(c.leader(), "erlmcp_session:list()"), 60,
-                   "a session ends when its time is over")
-        assert int(c.ask(c.leader(), "erlmcp_session:count()")) == there
+                   "the session expires")
+        assert int(c.ask(c.leader(), "erlmcp_session:count()")) == count
 
 
 def test_ready_means_ready():
-    """as soon as a node of a new cluster says that it is ready, it accepts writes"""
+    """a node in a new cluster accepts writes as soon as it reports ready"""
     with Lab(3) as lab:
         lab.start()
         for node in lab.nodes:
             wait_until(lambda n=node: get(n, "/readyz")[0] == 200, PATIENCE_S, f"{node} is ready")
-            said = node.insist("erlmcp_session:create(x, #{ttl_ms => 60000}).")
-            assert said.startswith("{ok,"), f"{node}: {said}"
+            output = node.insist("erlmcp_session:create(x, #{ttl_ms => 60000}).")
+            assert output.startswith("{ok,"), f"{node}: {output}"
 
 
 def test_expiry():
-    """a session ends everywhere when it was not used for its time, and not while it is read"""
+    """an idle session expires on every node, and reads keep a session alive"""
     with State() as c:
         used = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 5000})")
         idle = c.made(2, "erlmcp_session:create(x, #{ttl_ms => 3000})")
         forever = c.made(3, "erlmcp_session:create(x)")
         end = time.monotonic() + 8
         while time.monotonic() < end:
-            assert c.ask(3, f"erlmcp_session:get({used})").startswith("{ok,"), "read, yet gone"
+            assert c.ask(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
         c.everywhere(f"erlmcp_session:get({idle})", "{error,not_found}")
         assert c.ask(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
-        # Asking for it would keep it alive.
+        # Use list(), because get() would keep the session alive.
         for node in c.nodes:
             wait_until(lambda n=node: used not in c.ask(n, "erlmcp_session:list()"), 60,
-                       f"{node}: the one that was read is gone, too")
+                       f"{node}: the session expires after the reads stop")
         assert c.ask(2, f"erlmcp_session:get({forever})").startswith("{ok,")
 
 
 def test_reading_is_cheap():
-    """a hundred reads of a session that may expire write the log only a few times"""
+    """100 reads of a session with a TTL append only a few log entries"""
     with State() as c:
         session = c.made(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
         leader = c.leader()
-        before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} tells its log")
+        before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
         start = time.monotonic()
         for _ in range(50):
             assert c.ask(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
         spent = time.monotonic() - start
-        after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} tells its log")
+        after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
         wrote = after["commit"] - before["commit"]
-        # A new leader has entries of its own to write.
+        # Each new leader appends additional entries.
         most = spent + 3 + 3 * (after["term"] - before["term"])
         assert wrote <= most, f"{wrote} entries for 100 reads in {spent:.1f} s"
 
@@ -152,8 +146,8 @@ def test_stream_replay():
     with State() as c:
         session = c.made(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
         for n in range(1, 6):
-            said = c.ask(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
-            assert said == f"{{ok,{n}}}", said
+            output = c.ask(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
+            assert output == f"{{ok,{n}}}", output
         c.node(1).kill9()
         c.node(1).start()
         c.wait_serving(c.node(1))
@@ -163,31 +157,31 @@ def test_stream_replay():
 
 
 def test_bad_input():
-    """each kind of bad input has an answer of its own, whichever node is asked"""
+    """each kind of invalid input returns a specific error on any node"""
     with State() as c:
         s = c.made(1, "erlmcp_session:create(x, #{principal => alice})")
-        said = c.ask(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
-        revision = re.match(r"{ok,(\d+)}$", said).group(1)
-        none = '<<"' + "0" * 32 + '">>'
+        output = c.ask(2, f"erlmcp_session:put({s}, k, 1, #{{expected => 0}})")
+        revision = re.match(r"{ok,(\d+)}$", output).group(1)
+        missing_id = '<<"' + "0" * 32 + '">>'
         big = "lists:duplicate(2, binary:copy(<<0>>, 9000000))"
-        for call, wanted in (
+        for call, expected in (
                 (f"erlmcp_session:put({s}, k, 2, #{{expected => 0}})",
                  f"{{error,{{conflict,{revision}}}}}"),
                 (f"erlmcp_session:put({s}, k, 2, #{{epoch => 7}})", "{error,{stale_epoch,"),
                 (f"erlmcp_session:put({s}, k, 2, #{{principal => bob}})", "{error,foreign}"),
                 (f"erlmcp_session:put({s}, k, {big})", "{error,{limit,"),
                 (f"erlmcp_session:unset({s}, other)", "{error,no_key}"),
-                (f"erlmcp_session:get({none})", "{error,not_found}"),
-                (f"erlmcp_session:put({none}, k, 1)", "{error,not_found}"),
+                (f"erlmcp_session:get({missing_id})", "{error,not_found}"),
+                (f"erlmcp_session:put({missing_id}, k, 1)", "{error,not_found}"),
                 (f"erlmcp_session:get({s}, other)", "{error,no_key}"),
                 (f"erlmcp_session:append({s}, 1, {big})", "{error,{limit,"),
                 (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
                 (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
                 ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,")):
-            said = c.ask(3, call)
-            assert said.startswith(wanted), f"{call}: {said}"
+            output = c.ask(3, call)
+            assert output.startswith(expected), f"{call}: {output}"
         assert c.ask(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
-        # What was too large to become a command counts as well, where it was refused.
+        # Values too large to propose are counted on the node that rejected them.
         done = c.node(3).run("erlmcp-admin", "cluster", "status", "--json")
         refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}
         assert refused["value_bytes"] == 1 and refused["event_bytes"] == 1, refused
@@ -197,10 +191,10 @@ def test_bad_input():
 
 
 def test_real_erlang():
-    """a real Erlang node creates, claims and updates a session by rpc, as eval does here"""
+    """a real Erlang node creates, claims and updates a session over RPC"""
     erl = "/usr/bin/erl"
     if not os.path.exists(erl):
-        raise tap.Skip("Erlang is not here")
+        raise tap.Skip("Erlang is not installed")
     code = """R = fun(M, F, A) -> rpc:call('%s', M, F, A) end,
         {ok, S} = R(erlmcp_session, create, [#{client => x}, #{ttl_ms => 60000,
                     principal => alice, capabilities => #{roots => true}}]),
@@ -212,16 +206,16 @@ def test_real_erlang():
         {ok, #{capabilities := #{roots := true}}} = R(erlmcp_session, get, [S]),
         io:put_chars("all matched"), halt()."""
     with State() as c:
-        said = []
+        output = []
 
         def served():
             done = c.nodes[0].shell(erl, "-noshell", "-hidden", "-name",
                                     f"probe@{c.fabric.address(1)}", "-setcookie", COOKIE,
                                     "-eval", " ".join((code % c.nodes[1].name).split()))
-            said[:] = [done.stdout + done.stderr]
-            return not NOT_SERVED.search(said[0])
-        wait_until(served, 60, "the state is served throughout")
-        assert said == ["all matched"], said[0]
+            output[:] = [done.stdout + done.stderr]
+            return not NOT_SERVED.search(output[0])
+        wait_until(served, 60, "every RPC is served")
+        assert output == ["all matched"], output[0]
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Official desktop clients: `erlmcp stdio` beside them, and what they notice when nodes die."""
+"""Official clients connected through `erlmcp stdio`, including during node failures."""
 
 import glob
 import json
@@ -15,42 +15,42 @@ STEPS = 4
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 
 
-def nodes_of(lab):
-    """Their URLs, and that of a node that was never there."""
+def node_urls(lab):
+    """Return a --connect list with one unreachable URL followed by the nodes' URLs."""
     return ",".join([f"http://{lab.fabric.address(0)}:1/mcp"]
                     + [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes])
 
 
 def connect(lab, version):
-    """A client that knows all nodes."""
-    return Client(version, ERLMCP, "stdio", "--connect", nodes_of(lab), under=lab.fabric.command(0))
+    """Start a client whose bridge is configured with all nodes."""
+    return Client(version, ERLMCP, "stdio", "--connect", node_urls(lab), under=lab.fabric.command(0))
 
 
-def strike(lab, client, blow, tool, **arguments):
-    """Something happens to the node that works on a call; its text."""
+def call_with_fault(lab, client, inject_fault, tool, **arguments):
+    """Inject a fault into the owner of a running call and return the result text."""
     before = len(client.seen)
     call = client.call(tool, **arguments)
     client.wait(lambda event: event.get("call") == call and event.get("progress") == 1)
-    blow(lab.worker())
+    inject_fault(lab.worker())
     text = client.text(call)
     tap.note(f"{tool}: {text[:40]!r} after {client.seen[-1]['at'] - client.seen[before]['at']} ms")
     return text
 
 
-def test_a_desktop_client_rides_through_the_loss_of_nodes():
-    """nodes are killed, stopped, cut off and restarted in turn: what reads is answered, what changes is done once"""
+def test_client_survives_node_failures():
+    """read-only calls complete and mutating calls run at most once across kills, pauses, partitions and restarts"""
     with Tools(mode="bridge") as lab:
         client = connect(lab, "v1")
-        assert strike(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
+        assert call_with_fault(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
         lab.wait_serving()
-        assert strike(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
+        assert call_with_fault(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
         lab.wait_serving()
-        assert strike(lab, client, lambda node: node.pause(), "slow", steps=STEPS) == "done"
+        assert call_with_fault(lab, client, lambda node: node.pause(), "slow", steps=STEPS) == "done"
         for node in lab.nodes:
             node.cont()
         lab.wait_serving()
         if lab.fabric.can_cut:
-            assert strike(lab, client, lab.isolate, "slow", steps=STEPS) == "done"
+            assert call_with_fault(lab, client, lab.isolate, "slow", steps=STEPS) == "done"
             lab.heal()
             lab.wait_serving()
         calls = []
@@ -67,19 +67,19 @@ def test_a_desktop_client_rides_through_the_loss_of_nodes():
         client.close()
 
 
-def test_a_client_without_a_session_rides_along():
-    """the node of a call of 2026-07-28 is killed: what reads is answered, what changes is done once"""
+def test_sessionless_client_survives_owner_crash():
+    """in 2026-07-28, read-only calls complete and mutating calls run once when the owner is killed"""
     with Tools() as lab:
         client = connect(lab, "modern")
-        assert strike(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
+        assert call_with_fault(lab, client, lambda node: node.restart(), "slow", steps=STEPS) == "done"
         lab.wait_serving()
-        assert strike(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
+        assert call_with_fault(lab, client, lambda node: node.restart(), "write", line="once").startswith("Outcome unknown")
         assert lab.written() == ["once"]
         client.close()
 
 
-def test_a_question_survives_the_node_that_asked_it():
-    """a tool asks the client, its node is killed, the client answers: in both eras the tool goes on with that"""
+def test_elicitation_survives_owner_crash():
+    """an elicitation completes after its owner is killed, with and without a session"""
     with Tools() as lab:
         for version in ("v1", "modern"):
             client = connect(lab, version)
@@ -92,8 +92,8 @@ def test_a_question_survives_the_node_that_asked_it():
             lab.wait_serving()
 
 
-def test_a_cancelled_call_ends():
-    """a client cancels a call: its program ends, in both eras"""
+def test_cancellation_stops_process():
+    """canceling a call stops its process, with and without a session"""
     with Tools() as lab:
         for version in ("v1", "modern"):
             client = connect(lab, version)
@@ -101,27 +101,27 @@ def test_a_cancelled_call_ends():
             client.wait(lambda event: event.get("progress") == 1)
             worker = lab.worker()
             client.cancel(call)
-            wait_until(lambda: not worker.children(), 5, "the program is gone")
+            wait_until(lambda: not worker.children(), 5, "the process exits")
             assert client.text(client.call("slow", steps=1)) == "done"
             client.close()
 
 
-def test_what_is_under_way_is_answered_after_the_last_word():
-    """standard input ends while a call runs: its answer still comes, then the exit code is 0"""
+def test_pending_call_completes_after_eof():
+    """after EOF on standard input, the bridge delivers the pending response and exits with 0"""
     messages = [{"id": 0, "method": "initialize", "params": {"protocolVersion": "2025-11-25", "capabilities": {},
                                                              "clientInfo": {"name": "test", "version": "1"}}},
                 {"method": "notifications/initialized"},
                 {"id": 1, "method": "tools/call", "params": {"name": "slow", "arguments": {"steps": 2}}}]
     text = "".join(json.dumps({"jsonrpc": "2.0", **message}) + "\n" for message in messages)
     with Tools() as lab:
-        said = subprocess.run(lab.fabric.command(0, ERLMCP, "stdio", "--connect", nodes_of(lab)), input=text,
-                              check=True, stdout=subprocess.PIPE, text=True, timeout=30).stdout
-    answers = {answer.get("id"): answer for answer in map(json.loads, said.splitlines())}
-    assert answers[1]["result"]["content"][0]["text"].strip() == "done", said
+        output = subprocess.run(lab.fabric.command(0, ERLMCP, "stdio", "--connect", node_urls(lab)), input=text,
+                                check=True, stdout=subprocess.PIPE, text=True, timeout=30).stdout
+    responses = {response.get("id"): response for response in map(json.loads, output.splitlines())}
+    assert responses[1]["result"]["content"][0]["text"].strip() == "done", output
 
 
-def test_a_client_has_a_node_of_its_own():
-    """`erlmcp stdio` alone serves the configured tools, and leaves nothing behind"""
+def test_standalone_mode():
+    """standalone `erlmcp stdio` serves the configured tools and cleans up on exit"""
     with tempfile.TemporaryDirectory() as directory:
         file = os.path.join(directory, "mcp.json")
         with open(file, "w", encoding="utf-8") as out:

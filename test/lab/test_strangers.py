@@ -1,8 +1,6 @@
-"""One host without the cookie, and thousands of connections. Topology: fabric.py, vocabulary: lab.py.
+"""Connection floods from an unauthenticated host.
 
-    node 1 ---- node 2        The observer, an address of its own on the same network, floods ports
-        \\      /              of the nodes (flood.py) while they serve.
-         node 3
+The observer (fabric.py) has its own address and runs flood.py against three serving nodes.
 """
 
 import contextlib
@@ -17,32 +15,32 @@ from stalls import premise, steady
 from test_cluster import Cluster
 
 DIST, EPMD, HTTP, CLIENTS = 9100, 4369, 8080, 9260
-FLOOD = 40000  # connections in all
-CROWD = 3000  # to a port at a time
-FEW = 160  # descriptors
-LINES = 60  # that a flood may write into a log, beside what the cluster says
+FLOOD = 40000  # total connections
+CONCURRENT = 3000  # open connections per port
+FILE_LIMIT = 160  # descriptors
+MAX_LOG_LINES = 60  # rejections that one flood may log
 
 
 class Flooded(Cluster):
     """A cluster, and an observer that has no cookie."""
 
     @contextlib.contextmanager
-    def flood(self, nodes, ports, hold=CROWD):
-        """Flood these ports of these nodes while the block runs, and until the flood is over."""
+    def flood(self, nodes, ports, hold=CONCURRENT):
+        """Flood the nodes' ports while the block runs, then wait for the flood to finish."""
         program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "flood.py")
         addresses = [f"{self.fabric.address(node.host)}:{port}" for node in nodes for port in ports]
-        # The nodes come first when there are few processors: this is not about these.
+        # Lower the flood's priority, since CPU contention is not under test.
         command = self.fabric.command(0, "nice", "-n", "5", sys.executable, program, str(FLOOD),
                                       str(hold), *addresses)
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True,
                               preexec_fn=fabric.die_with_parent) as process:
             yield
             took = process.communicate(timeout=PATIENCE_S)[0].strip()
-        assert process.returncode == 0, "the flood did not end well"
+        assert process.returncode == 0, "flood.py failed"
         print(f"# {FLOOD} connections in {took} s")
 
 
-def leader_stays(hold):
+def check_leader_is_stable(hold):
     with Flooded() as c:
         leader = c.leader()
         term = leader.told()["raft"]["term"]
@@ -52,7 +50,7 @@ def leader_stays(hold):
                 c.wait_put(1 + value % 3, value)
         assert c.read(1) == 19
         refused = leader.log.grep("Refused a connection", since=mark)
-        assert len(refused) < LINES, f"{len(refused)} lines: {refused[-1]}"
+        assert len(refused) < MAX_LOG_LINES, f"{len(refused)} lines: {refused[-1]}"
         c.all_show(19)
         now = leader.told()["raft"]["term"]
         premise(now == term and c.leader() is leader,
@@ -60,24 +58,24 @@ def leader_stays(hold):
 
 
 @steady
-def test_silent_crowd():
-    """thousands of silent connections to the leader's distribution port cost it nothing"""
-    leader_stays(CROWD)
+def test_idle_connection_flood():
+    """thousands of idle connections to the distribution port do not disrupt the leader"""
+    check_leader_is_stable(CONCURRENT)
 
 
 @steady
 def test_resets():
-    """nor do connections that are reset at once"""
-    leader_stays(0)
+    """a flood of immediately reset connections does not disrupt the leader"""
+    check_leader_is_stable(0)
 
 
 def test_few_descriptors():
-    """nodes that may open few files serve on while all their ports are flooded, and afterwards"""
+    """nodes with a low descriptor limit keep serving during and after a flood of all ports"""
     with Flooded(ERLMCP_CLIENT_PORT=str(CLIENTS), ERLMCP_CLIENT_INTERFACE="0.0.0.0",
                  ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="16") as c:
         for node in c.nodes:
             node.kill9()
-            node.start(under=("prlimit", f"--nofile={FEW}:{FEW}"))
+            node.start(under=("prlimit", f"--nofile={FILE_LIMIT}:{FILE_LIMIT}"))
         c.wait_all_see_all()
         with c.flood(c.nodes, [DIST, EPMD, HTTP, CLIENTS]):
             for value in range(1, 60):
@@ -90,7 +88,7 @@ def test_few_descriptors():
 
 
 def probe(c, node):
-    """What /livez says to the observer, whose connections were many."""
+    """Request /livez from the host that sent the flood, and return the body."""
     url = f"http://{c.fabric.address(node.host)}:{HTTP}/livez"
     return c.fabric.on(0, "curl", "-s", "-m", "5", url, check=False)
 

@@ -1,8 +1,7 @@
-"""Rolling upgrades. Vocabulary: lab.py, state: test_state.py.
+"""Rolling upgrades and rollbacks.
 
-    node 1 ---- node 2        The release before is built from its tag (tools/release-before.sh).
-        \\      /              There is one version of the state, so the next release is made up:
-         node 3               erlmcp-next is this one, but takes version 2 (next_release.c).
+tools/release-before.sh builds the previous release from its tag. Only one state version exists, so
+erlmcp-next simulates a future release that supports version 2 (next_release.c).
 """
 
 import os
@@ -15,9 +14,9 @@ from test_members import Members
 from test_recover import files_of
 from test_state import State
 
-NOW, NEXT = 1, 2
+CURRENT, NEXT = 1, 2
 HOLD = "ERLMCP_STATE_VERSION_MAX"
-RELEASES = {NOW: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
+RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
 
 def version(c, node):
@@ -26,93 +25,93 @@ def version(c, node):
 
 
 def install(c, node, release):
-    """Start a node again with this release, as an operator does."""
+    """Restart the node with the given release."""
     node.stop(timeout=60)
     node.release = RELEASES[release]
     node.start()
     c.wait_all_see_all(timeout=60)
 
 
-def equal(c):
-    """All members have the same state, by its digest."""
+def wait_consistent(c):
+    """Wait until all members have the same state digest."""
     wait_until(lambda: "consistent" in c.ask(1, "erlmcp_session_ha:validate_consistency()"), 60,
-               "all members have one state")
+               "all members are consistent")
 
 
-class Before(State):
-    """A cluster that begins with the release before this one."""
+class PreviousReleaseCluster(State):
+    """A cluster that starts on the previous release."""
 
     def __init__(self):
         top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
         found = subprocess.run([os.path.join(top, "tools", "release-before.sh")], capture_output=True, text=True,
                                check=False)
         if found.returncode == 77:
-            raise tap.Skip(f"{found.stderr.strip()}: only the made-up next release is tested")
+            raise tap.Skip(f"{found.stderr.strip()}: only the simulated next release is tested")
         assert found.returncode == 0, found.stderr
         super().__init__(ERLMCP_MCP_OPEN="true")
         for node in self.nodes:
             node.release = found.stdout.strip()
 
     def mcp(self, node, method, *words, params="{}"):
-        """Status line, headers and body of a request of an MCP client on the node's host."""
-        said = node.shell("curl", "-si", "-H", "Content-Type: application/json", *words, "-d",
-                          f'{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{params}}}',
-                          f"http://{self.fabric.address(node.host)}:8080/mcp").stdout
-        assert said.startswith("HTTP/1.1 200"), f"{node}: {method}: {said}"
-        return said
+        """Send an MCP request from the node's host. Return the status line, headers and body."""
+        output = node.shell("curl", "-si", "-H", "Content-Type: application/json", *words, "-d",
+                            f'{{"jsonrpc":"2.0","id":1,"method":"{method}","params":{params}}}',
+                            f"http://{self.fabric.address(node.host)}:8080/mcp").stdout
+        assert output.startswith("HTTP/1.1 200"), f"{node}: {method}: {output}"
+        return output
 
 
-def test_from_the_release_before():
-    """a cluster of the release before becomes one of this, node after node: state and clients' sessions stay"""
-    with Before() as c:
+def test_upgrade_from_previous_release():
+    """a rolling upgrade from the previous release preserves state and client sessions"""
+    with PreviousReleaseCluster() as c:
         c.wait_put(1, 1)
-        said = c.mcp(c.nodes[0], "initialize", params='{"protocolVersion":"2025-11-25","capabilities":{}}')
-        session = re.search(r"(?i)mcp-session-id: \S+", said).group(0)
+        output = c.mcp(c.nodes[0], "initialize", params='{"protocolVersion":"2025-11-25","capabilities":{}}')
+        session = re.search(r"(?i)mcp-session-id: \S+", output).group(0)
         for n, node in enumerate(c.nodes):
-            install(c, node, NOW)
+            install(c, node, CURRENT)
             c.wait_put(node, n + 2)
             c.all_show(n + 2)
             for member in c.nodes:
                 c.mcp(member, "ping", "-H", session)
         for node in c.nodes:
-            wait_until(lambda n=node: version(c, n) == NOW, 60, f"{node} has this release's version")
-        equal(c)
+            wait_until(lambda n=node: version(c, n) == CURRENT, 60, f"{node} has this release's version")
+        wait_consistent(c)
 
 
 def test_rolling_upgrade():
-    """a mixed cluster serves and keeps the old version; the last new member brings the new one"""
+    """a mixed cluster serves with the old state version until the last member is upgraded"""
     with State() as c:
         c.wait_put(1, 1)
         for n, node in enumerate(c.nodes):
-            assert version(c, node) == NOW
+            assert version(c, node) == CURRENT
             install(c, node, NEXT)
             c.wait_put(node, n + 2)
             if n < 2:
-                c.pass_time(5)  # longer than the leader takes to know what each member takes
-                assert {version(c, member) for member in c.nodes} == {NOW}
+                c.pass_time(5)  # long enough for the leader to learn each member's supported version
+                assert {version(c, member) for member in c.nodes} == {CURRENT}
             c.all_show(n + 2)
         for node in c.nodes:
             wait_until(lambda n=node: version(c, n) == NEXT, 60, f"{node} has the new version")
-        equal(c)
+        wait_consistent(c)
 
 
-def test_way_back():
-    """as long as one member holds the old version, the others can go back to the release before"""
+def test_rollback():
+    """members can roll back as long as one member still runs the old release"""
     with State() as c:
         first, second = c.others(c.leader())
         for node in (first, second):
             install(c, node, NEXT)
         c.wait_put(first, 2)
         for node in (first, second):
-            install(c, node, NOW)
+            install(c, node, CURRENT)
             c.all_show(2)
         c.wait_put(second, 3)
         c.all_show(3)
-        equal(c)
+        wait_consistent(c)
 
 
-def test_refused_by_name():
-    """behind the upgrade a member of the release before stops, and says what to do; nothing is lost"""
+def test_old_release_rejected():
+    """after a state upgrade, a member on the old release exits with instructions and loses no data"""
     with State() as c:
         leader = c.leader()
         old = c.others(leader)[0]
@@ -121,52 +120,52 @@ def test_refused_by_name():
         wait_until(lambda: version(c, old) == NEXT, 60, "the state is upgraded")
         old.stop(timeout=60)
         c.wait_put(c.others(old)[0], 5)
-        old.release = RELEASES[NOW]
+        old.release = RELEASES[CURRENT]
         old.start()
         assert old.wait_exit(90) == 77
         assert old.log.grep(rf"REFUSED: the state of this node's cluster has version {NEXT}, "
-                            rf"{old.name} takes up to {NOW}. Install the release of the other members")
+                            rf"{old.name} takes up to {CURRENT}. Install the release of the other members")
         assert not files_of(old, prefix="raft.aside"), "its data was set aside"
-        # Not even without its log.
+        # The old release is also rejected with an empty data directory.
         old.wipe()
         mark = old.log.mark()
         old.start()
-        words = (rf"ALARM.*{old.name} takes the state up to version {NOW}, this cluster's has "
+        words = (rf"ALARM.*{old.name} takes the state up to version {CURRENT}, this cluster's has "
                  rf"version {NEXT}: it is refused")
         for node in c.others(old):
-            wait_until(lambda n=node: n.log.grep(words), 60, f"{node} names who is refused")
-        wait_until(lambda: old.log.grep(f"this node takes up to {NOW} and is refused", since=mark),
-                   60, f"{old} says why it waits")
+            wait_until(lambda n=node: n.log.grep(words), 60, f"{node} logs the rejected member")
+        wait_until(lambda: old.log.grep(f"this node takes up to {CURRENT} and is refused", since=mark),
+                   60, f"{old} logs why it is waiting")
         assert wait_until(old.state, 60, f"{old} answers") == "forming"
         old.stop(timeout=60)
         old.release = RELEASES[NEXT]
         old.start()
         c.all_show(5)
-        equal(c)
+        wait_consistent(c)
 
 
-def test_newcomer_refused():
-    """a node that is held at the version before is not admitted, and the order says why"""
+def test_newcomer_rejected():
+    """a node pinned to the old state version cannot join, and the command explains why"""
     with Members(3, 1) as c:
         new, = c.newcomers
-        for node in c.founders:
+        for node in c.initial_members:
             node.stop(timeout=60)
             node.release = RELEASES[NEXT]
             node.start()
-            c.wait_whole(*c.founders)
+            c.wait_healthy(*c.initial_members)
         new.release = RELEASES[NEXT]
-        new.settings[HOLD] = str(NOW)
+        new.settings[HOLD] = str(CURRENT)
         wait_until(lambda: f"state_version => {NEXT}" in
                    " ".join(c.nodes[0].eval("erlmcp_cluster_sync:get_sync_status().").split()), 60,
                    "the state is upgraded")
-        c.come(new)
-        said = c.refused(1, f"{new.name} takes the state up to version {NOW}, this cluster's has "
-                         f"version {NEXT}", "join", new.name)
-        assert f"install a release that takes it there, or remove {HOLD}" in said
+        c.start_newcomers(new)
+        output = c.expect_rejection(1, f"{new.name} takes the state up to version {CURRENT}, this cluster's has "
+                                    f"version {NEXT}", "join", new.name)
+        assert f"install a release that takes it there, or remove {HOLD}" in output
         new.stop()
         del new.settings[HOLD]
-        c.come(new)
-        c.obeyed(1, "join", new.name)
+        c.start_newcomers(new)
+        c.expect_success(1, "join", new.name)
 
 
 if __name__ == "__main__":
