@@ -1,9 +1,10 @@
-# The commands a person remembers. Meson does the work; each build directory has one purpose:
-#   build/release  what is installed and run         build/asan  gcc, AddressSanitizer and UBSan
+# Entry points for the Meson build. Each build directory has one purpose:
+#   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
 #   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
 #   build/tsan     gcc, ThreadSanitizer
 #
-# BUILD moves all of them; AREA, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and PREFIX belong to single targets.
+# BUILD sets their parent directory. AREA, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
+# PREFIX apply to individual targets.
 
 BUILD ?= build
 PREFIX ?= /opt/erlmcp
@@ -20,7 +21,7 @@ JOBS ?= $(shell nproc)
 # Not empty if AREA selects one of the given areas. An empty AREA selects all.
 selected = $(if $(AREA),$(filter $(1),$(AREA)),all)
 
-# Make exports nothing by itself; the scripts need these.
+# Used by the scripts in tools/.
 export BUILD JOBS
 
 .PHONY: help deps deps-test deps-system build run test test-system test-release check \
@@ -63,21 +64,21 @@ test-system: deps-system ## all other tests, or only AREA="gateway cluster ..." 
 test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
 	@python3 -B tools/run_tests.py release
 
-pictures: deps-test build ## draw the pictures of the documentation anew, in a real browser (1 minute, root)
+pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
 	@tools/browser-deps.sh
 	@cd test/lab && LAB_BUILD="$(abspath $(BUILD))/release" PICTURES="$(CURDIR)/doc/pictures" python3 test_page.py live timeline
 
-drill: build ## CUTS=20 network cuts, KILLS=0 of the leader, under load: a table, and build/drill.json
+drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load; writes build/drill.json
 	@python3 test/lab/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \
 		--history "$(BUILD)/drill.jsonl"
 
-soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load: nobody may be fenced
+soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a node is fenced
 	@python3 test/lab/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
 
-soak-files: deps-system build ## kill a node at many hundred system calls: minutes
+soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
 	@LAB_BUILD="$(BUILD)/release" python3 test/lab/test_files.py --thorough
 
-bench: ## ROUNDS=3 beside etcd and Redis, then alone as it grows: build/bench (30 minutes, root)
+bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (30 minutes, root)
 	@tools/bench.sh --rounds "$(ROUNDS)"
 	@tools/bench.sh nodes
 	@tools/bench.sh sessions
@@ -86,16 +87,16 @@ bench: ## ROUNDS=3 beside etcd and Redis, then alone as it grows: build/bench (3
 bench-mcp: ## gateway latency, and other MCP servers: build/bench/mcp.md (13 minutes, root)
 	@tools/bench.sh mcp
 
-sim: build ## SEEDS=200 whole clusters in virtual time: prints a table of what was done to them
+sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults
 	@"$(BUILD)/release/sim/sim" --seeds "$(SEEDS)" --jobs "$(JOBS)" --table
 
-sim-report: build ## SEEDS=10000 worlds on all cores: writes the table of doc/internals/testing.md (SEEDS has to be given)
+sim-report: build ## simulate SEEDS (required, such as 10000) on all cores and update doc/internals/testing.md
 	@tools/sim-report.sh "$(SEEDS)"
 
-model: ## check doc/internals/model exhaustively, and that each dropped rule is noticed (2 minutes)
+model: ## check doc/internals/model exhaustively, and that removing each rule fails (2 minutes)
 	@tools/model.sh "$(BUILD)/model"
 
-mutants: ## plant bugs in a copy, one by one: each must be caught (table in doc/internals/testing.md)
+mutants: ## check that the tests detect every mutant (table in doc/internals/testing.md)
 	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)" --document doc/internals/testing.md
 
 fuzz: ## SECONDS=30 of libFuzzer for each decoder
@@ -108,32 +109,32 @@ image-root: build ## assemble the root file system of the container image: build
 	@tools/deps.sh tools/packages-image.txt
 	@python3 tools/image.py "$(BUILD)/release" "$(BUILD)/image/root.tar"
 
-image: image-root ## build the container image erlmcp:latest with the engine that answers to docker
+image: image-root ## build the container image erlmcp:latest with the docker command
 	@tools/image.sh "$(BUILD)/image"
 
-image-nodejs: image ## with Node.js, for MCP servers that are programs: erlmcp:latest-nodejs
+image-nodejs: image ## build erlmcp:latest-nodejs, which adds Node.js for stdio upstreams
 	@command -v npm >/dev/null || tools/deps.sh tools/packages-node.txt
 	@python3 tools/image_nodejs.py "$(BUILD)/image/nodejs/root.tar"
 	@tools/image.sh --nodejs "$(BUILD)/image/nodejs"
 
-engine: image-root ## a shell with docker and docker compose, from a podman of its own where none answers
+engine: image-root ## open a shell with docker and docker compose, using a private podman if needed
 	@tools/container-deps.sh
 	@tools/node-deps.sh
 	@python3 test/containers/engine.py sh -c 'tools/image.sh "$(BUILD)/image" && tools/engine.sh && exec "$${SHELL:-sh}"'
 
-package: build ## a Debian package in build/package
+package: build ## build a Debian package in build/package
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/package.sh "$(BUILD)/release" "$(BUILD)/package"
 
-release: build ## a release of this commit: its files in build/dist, and its tag (doc/internals/releasing.md)
+release: build ## write release artifacts to build/dist and tag this commit (doc/internals/releasing.md)
 	@tools/deps.sh tools/packages-image.txt
 	@tools/deps.sh tools/packages-deb.txt
 	@tools/release.sh "$(BUILD)/dist"
 
-format: ## lay out all C files and scripts
+format: ## format all C files and scripts
 	@tools/format.sh --write
 
-clean: ## remove what was built
+clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
 		"$(BUILD)/image" "$(BUILD)/tsan" "$(BUILD)/results" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \

@@ -1,4 +1,4 @@
-# The simulator: whole clusters in virtual time. Everything of a node but its sockets.
+# The simulator runs whole clusters in virtual time, without sockets.
 sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'checkers/expiry.c',
   'checkers/history.c', 'checkers/lease.c', 'checkers/liveness.c', 'checkers/log.c',
   'checkers/member.c', 'checkers/objects.c', 'checkers/release.c', 'checkers/reply.c',
@@ -11,12 +11,12 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
   'workloads/operator.c', 'workloads/reader.c', 'workloads/session_stream.c', 'workloads/tool.c',
   'workloads/tool_call.c', 'workloads/tool_call_modern.c', 'workloads/tool_state.c', 'world.c')
 sim_inc = include_directories('..')
-# The disk behind libraft, in memory: the consensus module's own tests use it, too.
+# In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',
   include_directories: [src_inc, sim_inc], dependencies: [consensus_dep, base_dep, raft_dep, xxhash_dep])
 disk_dep = declare_dependency(link_with: disk_lib, include_directories: [src_inc, sim_inc],
   dependencies: [base_dep, raft_dep])
-# loop.c has what frontend/ needs of io/, so the linker leaves io's own aside.
+# loop.c defines the I/O functions that frontend/ needs, so the real ones are not linked.
 sim_deps = [disk_dep, lin_dep, dist_dep, replica_dep, gateway_dep, raft_dep, xxhash_dep]
 sim_world_lib = static_library('erlmcp_sim', sim_src, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
 sim_dep = declare_dependency(link_with: sim_world_lib, include_directories: [src_inc, sim_inc], dependencies: sim_deps)

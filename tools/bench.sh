@@ -1,9 +1,9 @@
 #!/bin/sh
-# Measures erlmcp beside etcd and Redis (needs root: network namespaces), and writes table, results
-# and plot to build/bench: tools/bench.sh [options of bench/compare.py]
-#        tools/bench.sh sessions|nodes [options]: erlmcp alone, as it grows: bench/scale.py
-#        tools/bench.sh mcp [options]: beside official MCP servers: bench/compare_mcp.py
-#        tools/bench.sh streams [STREAMS [SECONDS]]: what open event streams cost: bench/streams.c
+# Benchmarks erlmcp and writes the results to build/bench. Needs root for network namespaces.
+#   tools/bench.sh [options]                    compare with etcd and Redis (bench/compare.py)
+#   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
+#   tools/bench.sh mcp [options]                compare with official MCP servers (bench/compare_mcp.py)
+#   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
 set -eu
 cd "$(dirname "$0")/.."
 build=${BUILD:-build}

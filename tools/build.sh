@@ -49,7 +49,7 @@ fuzz) targets=fuzzers ;;
 esac
 # shellcheck disable=SC2086 # a list of words
 ninja -C "$dir" -j "${JOBS:-2}" --quiet $targets
-# The tools that people start by hand have short names.
+# Short paths for tools that are run manually.
 if [ "$kind" = release ]; then
 	ln -sfn release/sim/sim "${BUILD:-build}/sim"
 	ln -sfn release/sim/lin/lincheck "${BUILD:-build}/lincheck"

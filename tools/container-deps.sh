@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the container tests lack: what the image is made of and, where no engine answers
-# to docker, one. Where that fails the tests say so and skip themselves.
+# Installs the image's packages and, if docker is unavailable, a container engine. If that fails,
+# the container tests are skipped.
 cd "$(dirname "$0")/.." || exit 1
 skip="deps: the container tests will be skipped"
 

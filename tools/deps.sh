@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs the packages of tools/packages.txt, or of the list that is named, that are missing; does
-# nothing, and needs neither network nor root, when all are there.
+# Installs missing packages from the given list (default: tools/packages.txt). Needs neither a
+# network nor root if all are installed.
 #
 # Services that come with a package are not started: the bench starts its own.
 #
@@ -11,7 +11,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 list=${1:-tools/packages.txt}
-policy=/usr/sbin/policy-rc.d # asked by packages before they start anything
+policy=/usr/sbin/policy-rc.d # consulted by packages before they start a service
 source_file=/etc/apt/sources.list.d/erlmcp-backports.sources
 pin_file=/etc/apt/preferences.d/erlmcp-backports
 
@@ -111,7 +111,7 @@ source_of_suite() {
 
 add_backports() {
 	codename=$(sed -n "s/^VERSION_CODENAME=//p" /etc/os-release)
-	[ -n "$codename" ] || fail "/etc/os-release does not name this Debian's version"
+	[ -n "$codename" ] || fail "/etc/os-release does not contain a release codename"
 	from=$(source_of_suite "$codename" | awk '/^URIs:/ && seen++ { exit } { print }')
 	[ -n "$from" ] || fail "no apt source for $codename found to derive backports from"
 	echo "deps: adding $codename-backports, pinned to libraft ($source_file)"
@@ -160,7 +160,7 @@ if [ -z "$wanted" ]; then
 	exit 0
 fi
 if ! command -v apt-get >/dev/null; then
-	fail "not a Debian: please install" "$(echo "$wanted" | tr '\n' ' ')"
+	fail "not a Debian system: please install" "$(echo "$wanted" | tr '\n' ' ')"
 fi
 if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
 	fail "needs root or sudo to install" "$(echo "$wanted" | tr '\n' ' ')"

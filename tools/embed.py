@@ -1,7 +1,7 @@
-"""Writes files as a table for C (src/dashboard/web.h): embed.py OUTPUT FILE...
+"""Embed files in a C table (src/dashboard/web.h): embed.py OUTPUT FILE...
 
-A page that says content="SELF-CONTAINED" in its head becomes one file: what it links to stands in it, and its policy lets
-nothing else run or load."""
+A page marked content="SELF-CONTAINED" has its styles and scripts inlined, and gets a
+Content-Security-Policy that allows nothing else."""
 
 import base64
 import hashlib
@@ -17,8 +17,8 @@ def digest(text):
     return b"'sha256-" + base64.b64encode(hashlib.sha256(text).digest()) + b"'"
 
 
-def contained(page, files):
-    """The page with all that it links to."""
+def inline_assets(page, files):
+    """Return the page with its linked styles and scripts inlined."""
     allowed = {b"style": [], b"script": []}
 
     def inlined(link):
@@ -32,8 +32,8 @@ def contained(page, files):
     return page.replace(b"SELF-CONTAINED", policy)
 
 
-def characters(text):
-    """Forty a line: no compiler takes so long a string."""
+def array_initializer(text):
+    """Format bytes as an array initializer, because compilers limit the length of string literals."""
     numbers = [str(byte) for byte in text + b"\0"]
     return ",\n".join(",".join(numbers[at:at + 40]) for at in range(0, len(numbers), 40))
 
@@ -41,7 +41,7 @@ def characters(text):
 def table(files):
     yield '#include "dashboard/web.h"\n'
     for number, text in enumerate(files.values()):
-        yield f"\nstatic const unsigned char file_{number}[] = {{\n{characters(text)}}};\n"
+        yield f"\nstatic const unsigned char file_{number}[] = {{\n{array_initializer(text)}}};\n"
     yield "\nconst struct web_file web_files[] = {\n"
     for number, name in enumerate(files):
         kind = TYPES[os.path.splitext(name)[1]]
@@ -56,7 +56,7 @@ def main():
             files[os.path.basename(path)] = file.read()
     for name, text in files.items():
         if b"SELF-CONTAINED" in text:
-            files[name] = contained(text, files)
+            files[name] = inline_assets(text, files)
     with open(sys.argv[1], "w", encoding="ascii") as file:
         file.writelines(table(files))
 

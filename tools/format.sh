@@ -1,8 +1,7 @@
 #!/bin/sh
-# Checks the layout of all C files, or with --write corrects it (and that of the scripts).
+# Checks the formatting of all C files. With --write, formats them and the scripts.
 #
-# The layout is that of clang-format 14; other versions differ in details, so that the check is
-# skipped where only they exist.
+# The check is skipped without clang-format 14, because other versions format differently.
 set -eu
 cd "$(dirname "$0")/.."
 formatter=clang-format
@@ -16,7 +15,7 @@ if [ "${1:-}" = --write ]; then
 	exit 0
 fi
 if ! "$formatter" --version | grep -q 'version 14\.'; then
-	echo "skipped: the layout is that of clang-format 14; here is" "$("$formatter" --version)"
+	echo "skipped: requires clang-format 14, found" "$("$formatter" --version)"
 	exit 77
 fi
 tools/files.sh '*.c' '*.h' | xargs "$formatter" --dry-run -Werror

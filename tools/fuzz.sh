@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs each fuzz target for some seconds on top of its corpus: tools/fuzz.sh SECONDS [NAME...]
 #
-# New inputs stay in the build directory; one that crashes is kept there too, and named.
+# New and crashing inputs are saved in the build directory.
 # FUZZ_BUILD names a build directory that is already up to date.
 set -eu
 cd "$(dirname "$0")/.."
@@ -13,7 +13,7 @@ dir=${FUZZ_BUILD:-${BUILD:-build}/fuzz}
 bad=0
 found=0
 for program in "$dir"/test/fuzz/fuzz_*; do
-	# libFuzzer's own directories (*.p) and an unmatched pattern are no programs.
+	# Skip object directories (*.p) and an unmatched glob.
 	if [ ! -f "$program" ] || [ ! -x "$program" ]; then
 		continue
 	fi

@@ -2,10 +2,9 @@
 
     image.py BUILD_DIRECTORY OUTPUT.tar
 
-The image is our programs, the few tools that the runbooks call inside a container, and the
-libraries that these need, copied from where they are installed: no registry, no base image. The
-archive is written by hand, so neither root nor a staging tree is needed: owners, modes and file
-capabilities are what ENTRIES and CAPABILITIES say. Equal inputs give equal bytes.
+The image contains erlmcp, the tools that the runbooks use inside a container, and their libraries.
+It needs no registry or base image. Owners, modes and file capabilities are written directly to the
+archive, so root is not required. The output is reproducible.
 """
 
 import glob
@@ -19,20 +18,20 @@ import tarfile
 import tempfile
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-# The node's user. A number that no host has by accident: a data volume shows whose it is.
+# The node's UID, chosen to be unlikely to match a user on the host.
 USER_ID = 10001
 SIZE_MAX = 40 << 20
 LIBRAFT_VERSION = "0.22.1"
 CAP_NET_ADMIN = 12
 CAP_NET_RAW = 13
 
-# Programs of other packages: where they go.
-# What starts other programs is not busybox's: that prefers its own applets to what stands in PATH.
+# Third-party programs and their target directories. Programs that launch others must not come from
+# busybox, which prefers its own applets to PATH.
 PROGRAMS = {"tini": "/usr/bin", "dash": "/usr/bin", "env": "/usr/bin", "timeout": "/usr/bin",
             "busybox": "/usr/bin", "ping": "/usr/bin", "netstat": "/usr/bin", "ip": "/usr/sbin",
             "tc": "/usr/sbin"}
-# What may do more than its user: (permitted, effective). ping raises its capability itself, and
-# does without where a container is not given it; tc cannot, and fails to start there.
+# File capabilities: (permitted, effective). ping raises its capability itself and still works in a
+# container that lacks it. tc cannot, and fails to start there.
 CAPABILITIES = {"/usr/bin/ping": (1 << CAP_NET_RAW, False),
                 "/usr/sbin/tc": (1 << CAP_NET_ADMIN, True)}
 DIRECTORIES = {"/dev": 0o755, "/etc": 0o755, "/opt": 0o755, "/proc": 0o555, "/run": 0o755,
@@ -45,8 +44,8 @@ TEXTS = {
     "/etc/group": f"root:x:0:\nerlmcp:x:{USER_ID}:\n",
     "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
 }
-# The authorities of the package, without those that somebody added to this machine; and where libcurl looks.
-AUTHORITIES = "/usr/share/ca-certificates/mozilla/*.crt"
+# The packaged CA certificates, excluding local additions, and the bundle that libcurl reads.
+CA_CERTIFICATES = "/usr/share/ca-certificates/mozilla/*.crt"
 BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 # Directories of the release that the node writes.
 WRITABLE = ("/opt/erlmcp/data", "/opt/erlmcp/log")
@@ -66,7 +65,7 @@ def find_program(name):
 
 
 def libraries(path):
-    """The shared libraries and the loader of a program; none of a static one."""
+    """Return a program's shared libraries and loader, or an empty list if it is static."""
     done = subprocess.run(["ldd", path], capture_output=True, text=True, check=False)
     if "not found" in done.stdout:
         raise Missing(f"{path} lacks libraries: {done.stdout}")
@@ -74,7 +73,7 @@ def libraries(path):
 
 
 def contents(path):
-    """The bytes of a file; of a program of ours without what only a debugger reads."""
+    """Read a file, stripping debug information from ELF binaries."""
     with open(path, "rb") as file:
         data = file.read()
     if b".debug_info" not in data or not data.startswith(b"\x7fELF"):
@@ -86,15 +85,15 @@ def contents(path):
 
 
 def canonical(path):
-    """A path of this machine as the image has it: /lib and /bin are links into /usr."""
+    """Map a host path to the image's merged /usr layout."""
     return re.sub(r"^/(bin|sbin|lib|lib64)/", r"/usr/\1/", path)
 
 
 class Root:
-    """A root file system in the making: path -> a function that makes its archive entry."""
+    """A root file system under construction. entries maps each path to (TarInfo, data)."""
 
     def __init__(self):
-        self.when = made_at()
+        self.mtime = source_date()
         self.entries = {}
         self.sources = set()
 
@@ -102,7 +101,7 @@ class Root:
         info = tarfile.TarInfo(path.lstrip("/"))
         info.type, info.mode, info.linkname, info.size = kind, mode, target, len(data)
         info.uid = info.gid = owner
-        info.mtime = self.when
+        info.mtime = self.mtime
         if path in CAPABILITIES:
             permitted, effective = CAPABILITIES[path]
             # struct vfs_cap_data, revision 2; all its bytes are ASCII, which a pax header needs
@@ -151,7 +150,7 @@ class Root:
 
 
 def add_base(root):
-    """What every root file system has."""
+    """Add the standard directories, links and /etc files."""
     for path, mode in DIRECTORIES.items():
         root.directory(path, mode)
     for path, target in LINKS.items():
@@ -161,9 +160,9 @@ def add_base(root):
     root.foreign("/etc/os-release", "/etc/os-release", 0o644)
 
 
-def add_authorities(root):
-    """Whose certificates MCP servers behind https may have."""
-    files = sorted(glob.glob(AUTHORITIES))
+def add_ca_bundle(root):
+    """Add the CA bundle used to verify HTTPS upstreams."""
+    files = sorted(glob.glob(CA_CERTIFICATES))
     if not files:
         raise Missing("ca-certificates is not installed: tools/deps.sh tools/packages-image.txt")
     root.directory(os.path.dirname(BUNDLE))
@@ -172,7 +171,7 @@ def add_authorities(root):
 
 
 def add_programs(root):
-    """Programs of other packages; busybox under each of its names that is still free."""
+    """Add third-party programs, and links for the busybox applets that they do not replace."""
     for name, where in PROGRAMS.items():
         source = find_program(name)
         root.foreign(os.path.join(where, name), source, 0o755)
@@ -200,7 +199,7 @@ def add_release(root, build):
                 root.file(os.path.join(inside, name), os.path.join(directory, name))
     for name in ("erlmcp", "erlmcp-admin", "epmd", "erl"):
         root.need(os.path.join(build, "src", "cmd", name))
-    # Before the real one in PATH.
+    # This wrapper precedes the real tc in PATH.
     root.file("/usr/local/sbin/tc", os.path.join(TOP, "deploy", "docker", "tc"), 0o755)
     root.file("/usr/share/doc/erlmcp/copyright", os.path.join(TOP, "LICENSE"), 0o644)
 
@@ -216,16 +215,16 @@ def owners(paths):
 
 
 def add_origins(root, name="packages.txt"):
-    """Which packages the files of others come from, in which version, and their licences."""
+    """Record the package names, versions and licenses of third-party files."""
     found = owners(root.sources)
     shown = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${Version}\\n", *sorted(found)],
                            capture_output=True, text=True, check=True).stdout
     root.directory("/opt/erlmcp")
     root.text(f"/opt/erlmcp/{name}", "".join(sorted(set(shown.splitlines(True)))))
     for package in found:
-        licence = f"/usr/share/doc/{package}/copyright"
-        if os.path.exists(licence):
-            root.foreign(licence, os.path.realpath(licence), 0o644)
+        notice = f"/usr/share/doc/{package}/copyright"
+        if os.path.exists(notice):
+            root.foreign(notice, os.path.realpath(notice), 0o644)
 
 
 def check_libraft():
@@ -237,8 +236,8 @@ def check_libraft():
                       f"but {version or 'none'} is installed")
 
 
-def made_at():
-    """The time of all files: that of the commit, or SOURCE_DATE_EPOCH; 0 where neither is known."""
+def source_date():
+    """Return the mtime for all files: SOURCE_DATE_EPOCH, else the commit time, else 0."""
     if "SOURCE_DATE_EPOCH" in os.environ:
         return int(os.environ["SOURCE_DATE_EPOCH"])
     done = subprocess.run(["git", "-C", TOP, "log", "-1", "--format=%ct"], capture_output=True,
@@ -247,11 +246,11 @@ def made_at():
 
 
 def save(root, output, size_max):
-    """Write the archive in place of an older one, unless it has grown beyond what it may have."""
+    """Replace the output archive, or exit if the new one exceeds size_max bytes."""
     os.makedirs(os.path.dirname(os.path.abspath(output)), exist_ok=True)
     size = root.write(output + ".new")
     if size > size_max:
-        sys.exit(f"image: {size} bytes are more than {size_max}")
+        sys.exit(f"image: {size} bytes exceeds the limit of {size_max}")
     os.replace(output + ".new", output)
     print(f"{output}: {size / 1e6:.1f} MB, {len(root.entries)} files")
 
@@ -263,10 +262,10 @@ def main(build, output):
         add_base(root)
         add_release(root, os.path.abspath(build))
         add_programs(root)
-        add_authorities(root)
+        add_ca_bundle(root)
         add_origins(root)
-    except Missing as why:
-        sys.exit(f"image: {why}")
+    except Missing as error:
+        sys.exit(f"image: {error}")
     save(root, output, SIZE_MAX)
 
 

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Builds a container image with whatever engine answers to `docker`:
+# Builds a container image with the `docker` command:
 # tools/image.sh [--nodejs] DIRECTORY-OF-root.tar [TAG]
 #
-# Without a tag it is latest, and the version. --nodejs: the image with Node.js, on top of the small one of the
-# same tag; its tags end in -nodejs.
+# The default tags are latest and the version. --nodejs adds Node.js to the base image of the same
+# tag, and appends -nodejs to the tags.
 #
-# Docker's older builder is asked for: it needs no plugin, and podman serves it too.
+# Uses the legacy builder, which needs no plugin and also works with podman.
 set -eu
 cd "$(dirname "$0")/.."
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
@@ -23,7 +23,7 @@ set --
 [ -z "$kind" ] || set -- --build-arg "VERSION=$tag"
 
 if ! docker info >/dev/null 2>&1; then
-	echo "image: no container engine answers to docker; $context/root.tar can be imported by hand" >&2
+	echo "image: docker cannot reach a container engine; $context/root.tar can be imported by hand" >&2
 	exit 1
 fi
 DOCKER_BUILDKIT=0 docker build -q -f "$file" "$@" -t "erlmcp:$tag$kind" -t "erlmcp:$latest$kind" "$context"

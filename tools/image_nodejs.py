@@ -1,8 +1,8 @@
-"""Assembles what the image with Node.js has more than the small one: node, npm, npx and a writable home.
+"""Assembles the Node.js image layer: node, npm, npx and a writable home directory.
 
     image_nodejs.py OUTPUT.tar
 
-It is copied from this machine's packages, as the small image is: tools/image.py.
+As in tools/image.py, the files are copied from locally installed packages.
 """
 
 import os
@@ -11,14 +11,14 @@ import sys
 from image import USER_ID, Missing, Root, add_origins, find_program, save
 
 SIZE_MAX = 300 << 20
-# Debian's npm has its modules beside it; that of Node.js' makers brings them along.
+# Debian's npm keeps its dependencies here. The official Node.js distribution bundles them.
 SHARED_MODULES = "/usr/share/nodejs"
-# Where the servers' home is: npx and others keep there what they have downloaded. Not where the node's own data are.
+# The upstreams' home directory, where npx caches downloads. Separate from the node's data.
 HOME = "/var/cache/erlmcp"
 
 
 def add_tree(root, top):
-    """Copy a directory with all that is in it."""
+    """Copy a directory recursively."""
     for directory, names, files in os.walk(top):
         names.sort()
         root.directory(directory)
@@ -48,8 +48,8 @@ def main(output):
     try:
         add_nodejs(root)
         add_origins(root, "packages-nodejs.txt")
-    except Missing as why:
-        sys.exit(f"image: {why}")
+    except Missing as error:
+        sys.exit(f"image: {error}")
     root.directory(HOME, 0o750, USER_ID)
     save(root, output, SIZE_MAX)
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Lays erlmcp out like an Erlang release: tools/install.sh BUILD_DIR DESTDIR PREFIX
+# Installs erlmcp in the layout of an Erlang release: tools/install.sh BUILD_DIR DESTDIR PREFIX
 #
 #   bin/      erlmcp erlmcp-admin epmd erl        releases/VERSION/  vm.args sys.config
 #   scripts/  health check, runbooks              log/ data/         written by the node
@@ -15,7 +15,7 @@ for program in erlmcp erlmcp-admin epmd erl; do
 	install -m 755 "$build/src/cmd/$program" "$root/bin/$program"
 done
 
-# Manual pages and completion are made by the programs, out of the tables that their help is made of.
+# The programs generate manual pages and completion scripts from their command tables.
 man="$root/share/man/man1"
 install -d "$man" "$root/share/bash-completion/completions" "$root/share/zsh/site-functions"
 for program in erlmcp erlmcp-admin; do
@@ -35,7 +35,7 @@ for page in doc/RAFT_CONSENSUS.md doc/runbooks/*.md doc/reference/*.md doc/opera
 done
 install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md "$skill/"
 
-# An operator's settings outlive an upgrade.
+# Preserve existing configuration on upgrade.
 for file in vm.args sys.config; do
 	if [ -e "$root/releases/$version/$file" ]; then
 		install -m 644 "deploy/$file" "$root/releases/$version/$file.new"

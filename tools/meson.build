@@ -1,4 +1,4 @@
-# Style is a test like any other.
+# Style checks run as tests.
 foreach name : ['layers', 'sizes', 'format', 'scripts', 'words']
   test(name, find_program(name + '.sh'), suite: 'structure')
 endforeach

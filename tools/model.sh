@@ -40,7 +40,7 @@ check() {
 	options=$*
 	directory=$build/$model-$rule
 	search=
-	# Breadth first finds the shortest story; the whole model fits in memory depth first.
+	# Breadth-first search finds the shortest counterexample. The full model needs depth-first to fit in memory.
 	if [ "$rule" != - ]; then
 		options="$options -D$rule"
 		search=-DBFS

@@ -1,14 +1,14 @@
-"""Plants each bug of test/mutants in a copy of the tree and looks whether it is caught.
+"""Apply each patch in test/mutants to a copy of the tree and check that a test detects it.
 
-  mutants.py check                     whether all patches still apply
+  mutants.py check                     verify that all patches still apply
   mutants.py run [--build DIR] [--jobs N] [--document FILE] [NAME...]
 
-A patch begins with plain lines that say what the bug is, then `word: value` lines:
-  rule       the rule or promise that it breaks
-  caught-by  `sim CHECKER [or CHECKER]`, or the path of a test program, a colon and the case that fails
-  sim        options of the simulator that bring the bug out sooner
-  seeds      how many seeds are tried (200)
-It counts as caught only by what it names, and only if the sound tree passes the same seed or test.
+A patch starts with a description of the bug, followed by `field: value` lines:
+  rule       the rule or guarantee that it violates
+  caught-by  `sim CHECKER [or CHECKER]`, or `TEST_PROGRAM: FAILING_CASE`
+  sim        simulator options that trigger the bug sooner
+  seeds      the number of seeds to try (default 200)
+A mutant is caught only if the named checker or test fails with the patch and passes without it.
 """
 
 import argparse
@@ -30,41 +30,41 @@ TEST_SECONDS = 300
 SIM_SECONDS = 1800
 BEGIN = "<!-- mutants:begin -->"
 END = "<!-- mutants:end -->"
-WORDS = ("rule", "caught-by", "sim", "seeds")
+FIELDS = ("rule", "caught-by", "sim", "seeds")
 FAILURE = re.compile(r"^seed (\d+)(?:, \d+ nodes)?: ([a-z-]+): ?(.*)")
 FAILED_CASE = re.compile(r"^not ok \d+ - (\w+)", re.MULTILINE)
 
 
 class Mutant:
-    """A patch and what its head says."""
+    """A patch and the headerer fields."""
 
     def __init__(self, path):
         self.path = path
         self.name = path.stem
         head = path.read_text().split("\n--- ", 1)[0]
-        words = dict.fromkeys(WORDS, "")
+        fields = dict.fromkeys(FIELDS, "")
         text = []
         for line in head.splitlines():
-            word, colon, value = line.partition(":")
-            if colon and word in WORDS:
-                words[word] = value.strip()
+            field, colon, value = line.partition(":")
+            if colon and field in FIELDS:
+                fields[field] = value.strip()
             elif line.strip():
                 text.append(line.strip())
         self.bug = " ".join(text)
-        self.rule = words["rule"]
-        self.options = words["sim"].split()
-        self.seeds = int(words["seeds"] or SEEDS)
-        self.first = self.own_seed(path) if "--plan" in self.options else 1
-        how, _, what = words["caught-by"].partition(" ")
+        self.rule = fields["rule"]
+        self.options = fields["sim"].split()
+        self.seeds = int(fields["seeds"] or SEEDS)
+        self.first = self.plan_seed(path) if "--plan" in self.options else 1
+        how, _, what = fields["caught-by"].partition(" ")
         self.in_sim = how == "sim"
         self.checkers = what.split(" or ") if self.in_sim else []
         self.test = "" if self.in_sim else how.rstrip(":")
         self.case = "" if self.in_sim else what
         if not (self.bug and self.rule and how and what):
-            sys.exit(f"{path.name}: its head needs a description, rule: and caught-by:")
+            sys.exit(f"{path.name}: the header needs a description, rule: and caught-by:")
 
-    def own_seed(self, path):
-        """Of a kept schedule: with it the schedule failed once."""
+    def plan_seed(self, path):
+        """Return the seed with which the regression schedule originally failed."""
         plan = path.parents[2] / self.options[self.options.index("--plan") + 1]
         return int(re.search(r"^seed (\d+)", plan.read_text(), re.M)[1])
 
@@ -78,14 +78,14 @@ class Failure(Exception):
 
 
 def git_apply(tree, mutant, *options):
-    """Outside of any repository, so that paths are those of the copy."""
+    """Run git apply without repository discovery, so that paths are relative to tree."""
     return subprocess.run(
         ["git", "apply", *options, str(mutant.path)], cwd=tree, capture_output=True, text=True,
         env={**os.environ, "GIT_CEILING_DIRECTORIES": str(tree.parent)}, check=False)
 
 
 def update_copy(tree):
-    """Our files as they are now; what did not change keeps its time, so that little is built."""
+    """Sync the copy with the source tree. Unchanged files keep their mtime to avoid rebuilds."""
     listed = subprocess.run([str(ROOT / "tools" / "files.sh")], capture_output=True, text=True,
                             check=True).stdout.split("\n")
     wanted = {name for name in listed if name and not name.startswith("test/fuzz/corpus/")}
@@ -101,13 +101,13 @@ def update_copy(tree):
             path.unlink()
 
 
-class Place:
+class Workspace:
     """A copy of the tree and its build directory."""
 
     def __init__(self, directory):
         self.tree = directory / "tree"
         self.build = directory / "build"
-        self.sound = directory / "sound"
+        self.baseline = directory / "sound"
         self.tested = set()
         self.tree.mkdir(parents=True, exist_ok=True)
 
@@ -118,7 +118,7 @@ class Place:
                             "--buildtype=release", "-Dwerror=false"], check=True, stdout=subprocess.DEVNULL)
         for target in targets:
             self.make(target)
-        shutil.copy2(self.build / "sim" / "sim", self.sound)
+        shutil.copy2(self.build / "sim" / "sim", self.baseline)
 
     def make(self, target):
         done = subprocess.run(["nice", "ninja", "-C", str(self.build), "-j1", target],
@@ -127,7 +127,7 @@ class Place:
             raise Failure("does not compile:\n" + "\n".join(done.stdout.splitlines()[-15:]))
 
     def simulate(self, program, mutant, first, seeds):
-        """The first seed that fails: (seed, checker, text); None: all hold."""
+        """Return (seed, checker, message) for the first failing seed, or None."""
         command = ["nice", str(program), "--seed", str(first), "--seeds", str(seeds),
                    *mutant.options]
         with subprocess.Popen(command, cwd=self.tree, stdout=subprocess.PIPE,
@@ -140,7 +140,7 @@ class Place:
                     if found:
                         return int(found[1]), found[2], found[3]
                 if process.wait() != 0:
-                    raise Failure("the simulator ends without naming a seed")
+                    raise Failure("the simulator failed without reporting a seed")
             finally:
                 limit.cancel()
                 process.kill()
@@ -153,7 +153,7 @@ class Place:
         seed, checker, text = found
         if checker not in mutant.checkers:
             raise Failure(f"caught by {checker} (seed {seed}), not {mutant.checkers}: {text}")
-        if self.simulate(self.sound, mutant, seed, 1) is not None:
+        if self.simulate(self.baseline, mutant, seed, 1) is not None:
             raise Failure(f"seed {seed} fails without the bug, too")
         if "--plan" in mutant.options:
             plan = pathlib.Path(mutant.options[mutant.options.index("--plan") + 1])
@@ -161,7 +161,7 @@ class Place:
         return f"`{checker}`", str(seed), text
 
     def run_test(self, test):
-        """The names of the cases that fail, and whether anything did."""
+        """Return the names of the failed cases, and whether the program failed."""
         done = subprocess.run(["nice", str(self.build / test)], cwd=self.tree,
                               capture_output=True, text=True, timeout=TEST_SECONDS,
                               env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "TAP"}, check=False)
@@ -177,7 +177,7 @@ class Place:
         return f"{name}: {mutant.case.replace('_', ' ')}", "", mutant.case
 
     def try_mutant(self, mutant):
-        """How it was caught: (by what, seeds, text of the failure)."""
+        """Return (detector, seeds, failure message), or raise Failure if the mutant is not caught."""
         if not mutant.in_sim and mutant.test not in self.tested:
             self.make(mutant.test)
             if self.run_test(mutant.test)[1]:
@@ -190,11 +190,11 @@ class Place:
             self.make(mutant.target)
             return self.run_simulator(mutant) if mutant.in_sim else self.run_unit(mutant)
         finally:
-            undone = git_apply(self.tree, mutant, "-R")
-            assert undone.returncode == 0, undone.stderr
+            reverted = git_apply(self.tree, mutant, "-R")
+            assert reverted.returncode == 0, reverted.stderr
 
 
-def work(place, waiting, results):
+def work(workspace, waiting, results):
     while True:
         try:
             mutant = waiting.get_nowait()
@@ -202,17 +202,17 @@ def work(place, waiting, results):
             return
         begin = time.monotonic()
         try:
-            by, seeds, text = place.try_mutant(mutant)
+            by, seeds, text = workspace.try_mutant(mutant)
             row = (mutant, by, seeds, time.monotonic() - begin)
             print(f"{mutant.name}: {by}, {seeds or 'test'}, {row[3]:.0f} s: {text}", flush=True)
-        except (Failure, subprocess.TimeoutExpired) as why:
-            row = (mutant, None, str(why), time.monotonic() - begin)
-            print(f"{mutant.name}: NOT CAUGHT: {why}", flush=True)
+        except (Failure, subprocess.TimeoutExpired) as error:
+            row = (mutant, None, str(error), time.monotonic() - begin)
+            print(f"{mutant.name}: NOT CAUGHT: {error}", flush=True)
         results.append(row)
 
 
 def table(results, seconds):
-    lines = ["| planted bug | rule that it breaks | caught by | seeds needed | seconds |",
+    lines = ["| mutant | violated rule | caught by | seeds needed | seconds |",
              "|---|---|---|---:|---:|"]
     for mutant, by, seeds, spent in sorted(results, key=lambda row: row[0].name):
         lines.append(f"| {mutant.name} | {mutant.rule} | {by or 'NOT CAUGHT'} | {seeds} | "
@@ -237,11 +237,11 @@ def run(options, mutants):
     threads = []
     for mutant in mutants:
         waiting.put(mutant)
-    places = [Place(pathlib.Path(options.build).resolve() / str(i)) for i in range(options.jobs)]
-    for place in places:
-        place.prepare({"sim/sim"})
-    for place in places:
-        threads.append(threading.Thread(target=work, args=(place, waiting, results)))
+    workspaces = [Workspace(pathlib.Path(options.build).resolve() / str(i)) for i in range(options.jobs)]
+    for workspace in workspaces:
+        workspace.prepare({"sim/sim"})
+    for workspace in workspaces:
+        threads.append(threading.Thread(target=work, args=(workspace, waiting, results)))
         threads[-1].start()
     for thread in threads:
         thread.join()
@@ -259,7 +259,7 @@ def check(mutants):
         if done.returncode != 0:
             print(f"{mutant.path.name} does not apply: {done.stderr.strip()}")
             bad = 1
-    print(f"{len(mutants)} planted bugs")
+    print(f"{len(mutants)} mutants")
     return bad
 
 

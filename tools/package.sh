@@ -1,8 +1,8 @@
 #!/bin/sh
 # Makes a Debian package of a build: tools/package.sh BUILD_DIR OUTPUT_DIR
 #
-# Programs are below /opt/erlmcp, where the runbooks expect them; data, log and settings where
-# Debian has them. epmd and erl are not put on the PATH: they would hide those of Erlang.
+# Programs go in /opt/erlmcp, as the runbooks expect. Data, logs and configuration use the Debian
+# locations. epmd and erl stay off the PATH so that they do not shadow Erlang's.
 set -eu
 cd "$(dirname "$0")/.."
 build=$1
@@ -13,7 +13,7 @@ architecture=$(dpkg --print-architecture)
 root=$output/root
 file=$output/erlmcp_${version}_$architecture.deb
 
-lay_out() {
+stage_files() {
 	tools/install.sh "$build" "$root" /opt/erlmcp >/dev/null
 	rmdir "$root/opt/erlmcp/data" "$root/opt/erlmcp/log"
 	ln -s /var/lib/erlmcp "$root/opt/erlmcp/data"
@@ -35,7 +35,7 @@ lay_out() {
 	cp -r doc/. CHANGELOG.md SECURITY.md THIRD_PARTY.md "$root/usr/share/doc/erlmcp/"
 }
 
-# The libraries' packages, as dpkg knows them. It wants a source package around it: an empty one.
+# Print the library dependencies. dpkg requires a source package for this, so create an empty one.
 # libraft is limited to Debian revisions of 0.22.1; the upper bound also excludes 0.22.1+git.
 depends() {
 	mkdir -p "$output/debian"
@@ -58,7 +58,7 @@ describe() {
 
 rm -rf "$output"
 mkdir -p "$output"
-lay_out
+stage_files
 describe "$(depends)"
 dpkg-deb --root-owner-group -Zxz --build "$root" "$file" >/dev/null
 rm -rf "$root" "$output/debian"

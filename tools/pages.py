@@ -1,4 +1,4 @@
-"""Checks the pages in src/dashboard: they are complete, need nothing from elsewhere, and have no long function."""
+"""Check that the assets in src/dashboard are well-formed, self-contained and within size limits."""
 
 import html.parser
 import os
@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import sys
 
-FOLDER = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src", "dashboard")
+DIRECTORY = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "src", "dashboard")
 VOID = {"br", "hr", "img", "input", "link", "meta"}
 FUNCTION_MAX = 60
 FILE_MAX = 600
@@ -15,49 +15,49 @@ COLUMNS_MAX = 150
 
 
 class Page(html.parser.HTMLParser):
-    """What is open, and what is asked for."""
+    """Collects unclosed tags, element IDs and referenced URLs."""
 
     def __init__(self, text):
         super().__init__()
         self.open = []
-        self.wants = []
+        self.urls = []
         self.ids = []
-        self.wrong = []
+        self.errors = []
         self.feed(text)
 
     def handle_starttag(self, tag, attrs):
         attributes = dict(attrs)
-        self.wants += [attributes[key] for key in ("src", "href") if attributes.get(key)]
+        self.urls += [attributes[key] for key in ("src", "href") if attributes.get(key)]
         self.ids += [attributes["id"]] if "id" in attributes else []
         if tag not in VOID:
             self.open.append(tag)
         if any(name == "style" or name.startswith("on") for name in attributes):
-            self.wrong.append(f"<{tag}> has a style or a script of its own: the policy forbids it")
+            self.errors.append(f"<{tag}> has an inline style or script, which the CSP forbids")
 
     def handle_endtag(self, tag):
         if not self.open or self.open.pop() != tag:
-            self.wrong.append(f"</{tag}> ends what is not open")
+            self.errors.append(f"</{tag}> has no matching start tag")
 
 
-def page_faults(text):
+def page_errors(text):
     page = Page(text)
-    yield from page.wrong
-    yield from (f"<{tag}> has no end" for tag in page.open)
-    yield from (f"two elements are called {name}" for name in set(page.ids) if page.ids.count(name) > 1)
-    for address in page.wants:
+    yield from page.errors
+    yield from (f"<{tag}> is not closed" for tag in page.open)
+    yield from (f"duplicate element ID {name}" for name in set(page.ids) if page.ids.count(name) > 1)
+    for address in page.urls:
         name = address.removeprefix("page/")
-        if not address.startswith("data:") and name != "../" and not os.path.exists(os.path.join(FOLDER, name)):
-            yield f"{address} is not there"
+        if not address.startswith("data:") and name != "../" and not os.path.exists(os.path.join(DIRECTORY, name)):
+            yield f"{address} does not exist"
 
 
-def style_faults(text):
+def style_errors(text):
     if text.count("{") != text.count("}"):
         yield "a brace is missing"
-    colours = set(re.findall(r"var\((--[\w-]+)", text)) - set(re.findall(r"(--[\w-]+):", text))
-    yield from (f"{name} has no value" for name in colours)
+    undefined = set(re.findall(r"var\((--[\w-]+)", text)) - set(re.findall(r"(--[\w-]+):", text))
+    yield from (f"{name} has no value" for name in undefined)
 
 
-def script_faults(text, path):
+def script_errors(text, path):
     for match in re.finditer(r"^(?:async )?function (\w+).*?^}", text, re.MULTILINE | re.DOTALL):
         lines = match.group(0).count("\n") + 1
         if lines > FUNCTION_MAX:
@@ -69,7 +69,7 @@ def script_faults(text, path):
         yield from done.stderr.splitlines()[:5]
 
 
-def faults(path):
+def errors(path):
     with open(path, encoding="utf-8") as file:
         text = file.read()
     lines = text.splitlines()
@@ -77,19 +77,19 @@ def faults(path):
         yield f"{len(lines)} lines"
     yield from (f"{number}: longer than {COLUMNS_MAX} columns"
                 for number, line in enumerate(lines, 1) if len(line.expandtabs(4)) > COLUMNS_MAX)
-    yield from (f"it names {address}" for address in re.findall(r"https?://[^\"'\s]+", text)
+    yield from (f"external URL {address}" for address in re.findall(r"https?://[^\"'\s]+", text)
                 if address != "http://www.w3.org/2000/svg")
     if path.endswith(".html"):
-        yield from page_faults(text)
+        yield from page_errors(text)
     elif path.endswith(".css"):
-        yield from style_faults(text)
+        yield from style_errors(text)
     elif path.endswith(".js"):
-        yield from script_faults(text, path)
+        yield from script_errors(text, path)
 
 
 def main():
-    found = [f"{name}: {fault}" for name in sorted(os.listdir(FOLDER)) if name.endswith((".html", ".css", ".js"))
-             for fault in faults(os.path.join(FOLDER, name))]
+    found = [f"{name}: {error}" for name in sorted(os.listdir(DIRECTORY)) if name.endswith((".html", ".css", ".js"))
+             for error in errors(os.path.join(DIRECTORY, name))]
     print("\n".join(found))
     return 1 if found else 0
 

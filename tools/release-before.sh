@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds the release before this one from its tag, and prints where its node's program is.
-# Exit code 77: there is none.
+# Builds the previous release from its tag and prints the path of its erlmcp binary.
+# Exits with 77 if there is no previous release.
 #
 # It is built once, in build/before.
 set -eu

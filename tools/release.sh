@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes a release of this commit: its files in DIRECTORY, and its tag. doc/internals/releasing.md
+# Writes the release artifacts to DIRECTORY and tags this commit (doc/internals/releasing.md).
 # tools/release.sh DIRECTORY
 set -eu
 cd "$(dirname "$0")/.."
@@ -8,22 +8,22 @@ build=$(realpath -m "${BUILD:-build}")
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
 machine=$(dpkg --print-architecture)
 
-refuse() {
+fail() {
 	echo "release: $*" >&2
 	exit 1
 }
 
-[ -z "$(git status --porcelain)" ] || refuse "there are changes that are not committed"
+[ -z "$(git status --porcelain)" ] || fail "there are changes that are not committed"
 ! git rev-parse -q --verify "refs/tags/v$version" >/dev/null ||
-	refuse "v$version has a tag already: the next version goes into meson.build and CHANGELOG.md"
+	fail "v$version is already tagged: set the next version in meson.build and CHANGELOG.md"
 grep -qE "^## $version \([0-9]{4}-[0-9]{2}-[0-9]{2}\)$" CHANGELOG.md ||
-	refuse "CHANGELOG.md needs a line \"## $version (YEAR-MONTH-DAY)\""
+	fail "CHANGELOG.md needs a line \"## $version (YEAR-MONTH-DAY)\""
 
 rm -rf "$directory"
 mkdir -p "$directory"
 git archive --prefix="erlmcp-$version/" -o "$directory/erlmcp-$version.tar.gz" HEAD
 mv "$(tools/package.sh "$build/release" "$build/package")" "$directory/"
-# What `docker build -` takes.
+# The build context for `docker build -`.
 python3 tools/image.py "$build/release" "$build/image/root.tar"
 tar -czf "$directory/erlmcp-$version-image-$machine.tar.gz" -C "$PWD/deploy/docker" Dockerfile -C "$build/image" root.tar
 (cd "$directory" && sha256sum erlmcp* >SHA256SUMS)

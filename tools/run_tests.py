@@ -127,7 +127,7 @@ class Runner:
         if log.exists():
             shutil.copy(log, self.results / f"testlog-{part.name}.json")
             # Meson can also fail without logging a failed test, for example when it is killed.
-            if passed or any(tally.judge(test)[1] for test in tally.read_log(log)):
+            if passed or any(tally.parse_cases(test)[1] for test in tally.read_log(log)):
                 (self.results / f"{part.name}.broken").unlink()
         self.announce(f"{part.name}: {'passed' if passed and log.exists() else 'FAILED'}")
 

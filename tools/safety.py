@@ -1,11 +1,10 @@
-"""The tables of doc/internals/safety.md, made of doc/internals/safety.txt, and a check that nothing in them is made up.
+"""Generate the tables in doc/internals/safety.md from safety.txt and validate their references.
 
-  safety.py --write   puts the tables into doc/internals/safety.md
-  safety.py --check   fails when a name no longer exists, or the tables are out of date
+  safety.py --write   update the tables
+  safety.py --check   fail if a reference is broken or the tables are out of date
 
-Names are looked up where they live: functions and tests in their files, checkers in sim/checkers/check.h,
-invariants in doc/internals/model, planted bugs in test/mutants, quoted words in their document. And the other
-way round: each checker, each planted bug and each promise in bold of the README must be in a table.
+Every referenced function, test, checker, model invariant, mutant and quotation must exist.
+Conversely, every checker, mutant and bold guarantee in the README must appear in a table.
 """
 
 import pathlib
@@ -16,10 +15,10 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 SOURCE = ROOT / "doc" / "internals" / "safety.txt"
 DOCUMENT = ROOT / "doc" / "internals" / "safety.md"
 BEGIN, END = "<!-- safety:begin -->", "<!-- safety:end -->"
-WORDS = ("promise", "said", "kept-by", "checker", "test", "mutant")
-NEEDED = ("said", "kept-by", "checker", "test")
+FIELDS = ("promise", "said", "kept-by", "checker", "test", "mutant")
+REQUIRED = ("said", "kept-by", "checker", "test")
 QUOTE = re.compile(r'^(\S+) "(.+)"$')
-RUNNER_CHECKERS = {"crash"}  # the runner's own, not in the map
+RUNNER_CHECKERS = {"crash"}  # reported by the runner, not listed in check.h
 
 
 def read(path):
@@ -27,48 +26,48 @@ def read(path):
 
 
 def flat(text):
-    """Without what Markdown breaks lines and marks words with."""
+    """Collapse whitespace and remove Markdown bold markers."""
     return re.sub(r"\s+", " ", text.replace("**", ""))
 
 
-class Promise:
-    def __init__(self, section, words, line):
+class Guarantee:
+    def __init__(self, section, name, line):
         self.section = section
         self.line = line
-        self.words = {word: [] for word in WORDS}
-        self.words["promise"].append(words)
+        self.fields = {field: [] for field in FIELDS}
+        self.fields["promise"].append(name)
 
     @property
     def name(self):
-        return self.words["promise"][0]
+        return self.fields["promise"][0]
 
-    def __getitem__(self, word):
-        return self.words[word]
+    def __getitem__(self, field):
+        return self.fields[field]
 
 
 def parse(text):
-    promises, section, word = [], None, None
+    promises, section, field = [], None, None
     for at, line in enumerate(text.splitlines(), 1):
         if not line.strip() or line.startswith("#"):
             continue
-        if line.startswith("- ") and word and promises:
-            promises[-1][word].append(line[2:].strip())
+        if line.startswith("- ") and field and promises:
+            promises[-1][field].append(line[2:].strip())
             continue
-        word, colon, value = (part.strip() for part in line.partition(":"))
-        if word == "section":
+        field, colon, value = (part.strip() for part in line.partition(":"))
+        if field == "section":
             section = value
-        elif word == "promise" and section:
-            promises.append(Promise(section, value, at))
-        elif colon and word in WORDS and promises:
-            promises[-1][word].append(value)
+        elif field == "promise" and section:
+            promises.append(Guarantee(section, value, at))
+        elif colon and field in FIELDS and promises:
+            promises[-1][field].append(value)
         else:
-            sys.exit(f"{SOURCE.name}:{at}: not understood: {line}")
+            sys.exit(f"{SOURCE.name}:{at}: invalid line: {line}")
     return promises
 
 
-# Each of these says what is wrong with one name; None: it exists.
+# Each validator returns an error message, or None if the reference is valid.
 
-def wrong_quote(said):
+def validate_quote(said):
     quote = QUOTE.match(said)
     if quote is None:
         return None if re.match(r"^RB-\d+ ", said) else "neither a quotation nor a runbook's step"
@@ -76,10 +75,10 @@ def wrong_quote(said):
     text = read(name)
     if text is None:
         return "no such document"
-    return None if flat(quote[2]) in flat(text) else f"these words are not in {name}"
+    return None if flat(quote[2]) in flat(text) else f"quotation not found in {name}"
 
 
-def wrong_function(kept):
+def validate_function(kept):
     path, _, function = kept.partition(" ")
     text = read(path)
     if text is None:
@@ -92,7 +91,7 @@ def known_checkers():
     return set(re.findall(r'^\s*X\(\w+, "([a-z-]+)"', read("sim/checkers/check.h"), re.MULTILINE))
 
 
-def wrong_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):
+def validate_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):
     kind, _, invariant = name.partition(" ")
     if kind != "model":
         return None if name in checkers else "no such checker"
@@ -100,7 +99,7 @@ def wrong_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKERS):
     return None if f"/* {invariant} */" in models else "no such invariant"
 
 
-def wrong_test(test):
+def validate_test(test):
     path, _, case = test.partition(" ")
     text = read(path)
     if text is None:
@@ -114,39 +113,39 @@ def wrong_test(test):
     return None if f"TEST({case})" in text and listed else "no such case, or it is not run"
 
 
-def wrong_mutant(name):
+def validate_mutant(name):
     return None if (ROOT / "test" / "mutants" / f"{name}.patch").is_file() else "no such patch"
 
 
-LOOK_UP = {"said": wrong_quote, "kept-by": wrong_function, "checker": wrong_checker,
-           "test": wrong_test, "mutant": wrong_mutant}
+VALIDATORS = {"said": validate_quote, "kept-by": validate_function, "checker": validate_checker,
+           "test": validate_test, "mutant": validate_mutant}
 
 
-def left_out(promises):
-    """What exists and is in no table."""
-    used = {word: {name for p in promises for name in p[word]} for word in WORDS}
+def unreferenced(promises):
+    """Yield an error for each checker, mutant and README guarantee missing from the tables."""
+    used = {field: {name for p in promises for name in p[field]} for field in FIELDS}
     for checker in sorted(known_checkers() - used["checker"]):
-        yield f"the checker {checker} guards no promise"
+        yield f"the checker {checker} is not listed under any guarantee"
     for patch in sorted((ROOT / "test" / "mutants").glob("*.patch")):
         if patch.stem not in used["mutant"]:
-            yield f"the planted bug {patch.stem} breaks no promise"
+            yield f"the mutant {patch.stem} is not listed under any guarantee"
     quoted = [flat(m[2]) for m in map(QUOTE.match, used["said"]) if m and m[1] == "README"]
     for bold in re.findall(r"^\* \*\*(.+?)\*\*", read("README.md"), re.MULTILINE):
         if not any(flat(bold) in words for words in quoted):
-            yield f'README promises "{bold}", and no table does'
+            yield f'README promises "{bold}", but no table lists it'
 
 
-def complaints(promises):
+def find_errors(promises):
     for p in promises:
-        for word in NEEDED:
-            if not p[word]:
-                yield f"{SOURCE.name}:{p.line}: {p.name}: no {word}"
-        for word, wrong in LOOK_UP.items():
-            for name in p[word]:
-                why = wrong(name)
-                if why is not None:
-                    yield f"{SOURCE.name}:{p.line}: {p.name}: {word} {name}: {why}"
-    yield from left_out(promises)
+        for field in REQUIRED:
+            if not p[field]:
+                yield f"{SOURCE.name}:{p.line}: {p.name}: no {field}"
+        for field, validate in VALIDATORS.items():
+            for name in p[field]:
+                error = validate(name)
+                if error is not None:
+                    yield f"{SOURCE.name}:{p.line}: {p.name}: {field} {name}: {error}"
+    yield from unreferenced(promises)
 
 
 def cell_said(said):
@@ -181,14 +180,14 @@ def tables(promises):
         if p.section != section:
             section = p.section
             lines += ["", f"### {section}", "",
-                      "| promise | said in | kept by | checkers | tests | planted bugs |",
+                      "| guarantee | stated in | enforced by | checkers | tests | mutants |",
                       "|---|---|---|---|---|---|"]
-        cells = ["<br>".join(dict.fromkeys(map(show, p[word]))) for word, show in CELLS]
+        cells = ["<br>".join(dict.fromkeys(map(show, p[field]))) for field, show in CELLS]
         lines.append(f"| {p.name} | " + " | ".join(cell or "none" for cell in cells) + " |")
-    count = {word: len({name for p in promises for name in p[word]}) for word in WORDS}
-    lines += ["", f"{len(promises)} promises, {count['kept-by']} functions that keep them, "
+    count = {field: len({name for p in promises for name in p[field]}) for field in FIELDS}
+    lines += ["", f"{len(promises)} guarantees, {count['kept-by']} functions that enforce them, "
               f"{count['checker']} checkers and invariants, {count['test']} tests and "
-              f"{count['mutant']} planted bugs."]
+              f"{count['mutant']} mutants."]
     return "\n".join(lines)
 
 
@@ -203,7 +202,7 @@ def main():
     if sys.argv[1:] not in (["--write"], ["--check"]):
         sys.exit(__doc__)
     promises = parse(SOURCE.read_text())
-    bad = list(complaints(promises))
+    bad = list(find_errors(promises))
     old = DOCUMENT.read_text()
     new = fill(old, tables(promises))
     if sys.argv[1] == "--write":

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs shellcheck and shfmt over all scripts, and Python's parser over its files; --write lays the
-# scripts out.
+# Checks shell scripts with shellcheck and shfmt, and the syntax of Python files. With --write,
+# formats the shell scripts.
 set -eu
 cd "$(dirname "$0")/.."
 scripts=$(tools/files.sh | while IFS= read -r file; do
@@ -25,7 +25,7 @@ for name in sys.argv[1:]:
         ast.parse(file.read(), name)' || bad=1
 for file in $scripts; do
 	[ -x "$file" ] || {
-		echo "$file: a script without its run bit"
+		echo "$file: script is not executable"
 		bad=1
 	}
 done

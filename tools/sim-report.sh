@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs many simulated worlds and writes what they went through into doc/internals/testing.md, between its
-# markers: tools/sim-report.sh SEEDS. Fails, and names the seeds, when a world failed.
+# Runs the simulator and writes its statistics between the markers in doc/internals/testing.md:
+# tools/sim-report.sh SEEDS. Lists any failing seeds and exits with an error.
 set -eu
 cd "$(dirname "$0")/.."
 seeds=$1
@@ -18,7 +18,7 @@ for marker in begin end; do
 done
 bad=0
 nice "$build/release/sim/sim" --seeds "$seeds" --jobs "${JOBS:-2}" --table >"$report" || bad=$?
-# Without its tables it was not even run.
+# Missing tables mean that the simulator did not run.
 if ! grep -q '^| worlds |' "$report"; then
 	cat "$report" >&2
 	exit 1

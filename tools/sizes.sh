@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 function_max=60
 file_max=1200
 
-# A test's story may be long; all other code may not.
+# Test cases are exempt from the function length limit.
 functions=$(tools/files.sh '*.c' '*.h' |
 	ctags --languages=C --kinds-C=f --fields=+ne -L - -f - |
 	awk -F '\t' '{

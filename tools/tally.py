@@ -20,41 +20,41 @@ LONGEST_REASON = 400
 SLOWEST = 10
 
 
-def last_words(test):
-    """What a program without a failed case of its own had to say: its first error, else its end."""
-    said = (test.get("stdout") or "") + "\n" + (test.get("stderr") or "")
-    lines = [line.strip() for line in said.splitlines() if line.strip()]
+def output_summary(test):
+    """Summarize a program's output by its first error, or else its last two lines."""
+    output = (test.get("stdout") or "") + "\n" + (test.get("stderr") or "")
+    lines = [line.strip() for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if " error: " in line]
     return f"{test['result'].lower()}: " + " / ".join(errors[:1] or lines[-2:])
 
 
-def judge(test):
+def parse_cases(test):
     """The number of passed cases, and name and reason of each failed one."""
     if test["result"] == "SKIP":
         return 0, []
-    passed, failed, note, behind = 0, [], "", False
+    passed, failed, note, after_failure = 0, [], "", False
     for line in (test.get("stdout") or "").splitlines():
         case = CASE.match(line)
         if case is None:
             note = line[1:].strip() if line.startswith("#") else note
-            if behind and line.startswith("#"):
-                failed[-1][1] = note  # the line behind a failed case says more than those before
-            behind = False
+            if after_failure and line.startswith("#"):
+                failed[-1][1] = note  # prefer the diagnostic that follows a failed case
+            after_failure = False
             continue
         if case[1]:
             failed.append([case[2], note])
         else:
             passed += 1
-        note, behind = "", bool(case[1])
+        note, after_failure = "", bool(case[1])
     if test["result"] == "OK":
         return passed if passed or failed or skips(test) else 1, failed
-    return passed, failed or [["the program", last_words(test)]]
+    return passed, failed or [["the program", output_summary(test)]]
 
 
 def skips(test):
     """The name and reason of each skipped case, or of the program if it was skipped as a whole."""
     cases = SKIPPED.findall(test.get("stdout") or "")
-    return cases or ([("the program", last_words(test))] if test["result"] == "SKIP" else [])
+    return cases or ([("the program", output_summary(test))] if test["result"] == "SKIP" else [])
 
 
 def read_log(path):
@@ -69,7 +69,7 @@ def report(directories, allow_skips=True):
         tests = [(f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
                  for log in sorted(directory.glob("testlog-*.json")) for test in read_log(log)]
         for program, test in tests:
-            good, bad = judge(test)
+            good, bad = parse_cases(test)
             passed += good
             times.append((test["duration"], program))
             retried += [f"{program}: {text}" for text in RETRIED.findall(test.get("stdout") or "")]

@@ -1,8 +1,7 @@
 #!/bin/sh
 # clang-tidy over all sources: tools/tidy.sh BUILD_DIR, whose compile_commands.json it uses.
 #
-# A file that passed is not looked at again until what the compiler sees of it changes: its
-# preprocessed text is the key of a stamp in the build directory.
+# Passing results are cached in the build directory, keyed by the preprocessed source.
 set -eu
 build=$(realpath "$1")
 cd "$(dirname "$0")/.."

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Words that must not be in our files: promises of a later, paths of one machine, addresses of
-# package registries; and spelling.
+# Checks spelling, and rejects markers of unfinished work, machine-specific paths and package
+# registry addresses.
 set -eu
 cd "$(dirname "$0")/.."
 bad=0
 
-# The reason, then the pattern; this file names them all and is left out.
+# search MESSAGE PATTERN. This file is excluded because it contains the patterns.
 search() {
 	if tools/files.sh | grep -vxE 'tools/words\.sh|LICENSE|test/fuzz/corpus/.*' |
 		xargs grep -nIE "$2" /dev/null; then
@@ -14,8 +14,8 @@ search() {
 	fi
 }
 
-search "finish it or leave it out" '\b(TODO|FIXME|XXX|HACK)\b|\bfor now\b|\bnot implemented\b'
-search "a path of one machine" '/work/|bash_jobs|/tmp/b/|/home/[a-z]'
+search "marker of unfinished work" '\b(TODO|FIXME|XXX|HACK)\b|\bfor now\b|\bnot implemented\b'
+search "machine-specific path" '/work/|bash_jobs|/tmp/b/|/home/[a-z]'
 search "an address of a package registry" \
 	'^deb(-src)? +(\[.*\] +)?https?://|https?://[^ "]*(debian|ubuntu|pypi|npmjs|crates|hex)[.]'
 

@@ -1,4 +1,4 @@
-# What operators deploy: manifests, units, packages. Debian's own modules need Debian's own Python.
+# Tests of manifests, units and packages. They use Debian modules, which require the system Python.
 debian_python = find_program('/usr/bin/python3')
 deploy_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1',
   'PYTHONPATH': meson.current_source_dir()}

@@ -1,5 +1,5 @@
-# One target per decoder of foreign bytes: fuzz_NAME.c defines LLVMFuzzerTestOneInput(). In the
-# fuzz build libFuzzer drives it; in all others replay.c feeds it its corpus, as a test.
+# One target per decoder of untrusted input: fuzz_NAME.c defines LLVMFuzzerTestOneInput().
+# libFuzzer drives it in the fuzz build. In other builds, replay.c runs its corpus as a test.
 fuzz_names = {
   'audit': replica_dep,
   'bridge': bridge_dep,

@@ -1,6 +1,5 @@
 #!/bin/bash
-# Two net_echo nodes, real Erlang, real epmd and erl_call, all on loopback with ports of
-# their own:
+# Tests two net_echo nodes against Erlang/OTP's erl, epmd and erl_call on private loopback ports:
 #
 #     erl, erl_call ──► alpha ◄──members──► beta      EPMD: ours, then Erlang's, then ours
 #
@@ -51,7 +50,7 @@ node() {
 	pids+=("$pid")
 }
 
-# wait_for TEXT FILE [TIMES]: until TEXT stands that often in FILE, at most 60 s
+# wait_for TEXT FILE [TIMES]: wait up to 60 s for TEXT to appear TIMES times in FILE
 wait_for() {
 	local n
 	for _ in $(seq 1200); do
@@ -59,18 +58,18 @@ wait_for() {
 		[ "${n:-0}" -ge "${3:-1}" ] && return 0
 		sleep 0.05
 	done
-	echo "# '$1' never came in $2"
+	echo "# '$1' did not appear in $2"
 	return 1
 }
 
-# slay PID: at once and without a word
-slay() {
+# force_kill PID: send SIGKILL and reap the process silently
+force_kill() {
 	kill -9 "$1"
 	wait "$1"
 } 2>/dev/null
 
-# wait_gone PID: until it has ended, at most 60 s; prints how often it was still there then
-wait_gone() {
+# wait_exit PID: wait up to 60 s; print 1 if the process is still running, else 0
+wait_exit() {
 	for _ in $(seq 1200); do
 		kill -0 "$1" 2>/dev/null || break
 		sleep 0.05
@@ -116,18 +115,18 @@ ok "an unknown function is undef" "{badrpc,{'EXIT',{undef,[{net_echo,none,[],[]}
 	"$(erlang "rpc:call($alpha, net_echo, none, [])")"
 ok "erpc:multicall reaches both" "[{ok,1},{ok,1}]" \
 	"$(erlang "erpc:multicall([$alpha, 'beta@127.0.0.1'], net_echo, echo, [1])")"
-ok "the old way over rex works" "old" \
+ok "legacy RPC through rex works" "old" \
 	"$(erlang "gen_server:call({rex, $alpha}, {call, net_echo, echo, [old], group_leader()})")"
 ok "an unknown name is noproc" "noproc" \
 	"$(erlang "R = monitor(process, {nobody, $alpha}),
 		receive {'DOWN', R, _, _, W} -> W after 5000 -> silence end")"
-ok "a caller may lose its patience" "{badrpc,timeout}" \
+ok "a call can time out" "{badrpc,timeout}" \
 	"$(erlang "rpc:call($alpha, net_echo, never, [], 300)")"
-ok "atoms come through the header's cache" "true" \
+ok "atoms round-trip through the atom cache" "true" \
 	"$(erlang "A = [list_to_atom(integer_to_list(I)) || I <- lists:seq(1, 3000)],
 		A =:= rpc:call($alpha, net_echo, echo, [A]) andalso
 		A =:= rpc:call($alpha, net_echo, echo, [A])")"
-ok "ten megabytes come and go in fragments" "true" \
+ok "a fragmented 10 MB message round-trips" "true" \
 	"$(erlang "B = binary:copy(<<1, 2, 3, 4, 5>>, 2000000),
 		B =:= rpc:call($alpha, net_echo, echo, [B])")"
 ok "it calls real nodes" "'probe@127.0.0.1'" \
@@ -141,7 +140,7 @@ ok "a crashed caller does no harm" "pong" \
 			pong = net_adm:ping($alpha), exit(crashed) end),
 		receive {'DOWN', M, process, P, crashed} -> ok end,
 		erlang:disconnect_node($alpha), net_adm:ping($alpha)")"
-# A pause of this machine is no queue: what is behind a big message is late in each round.
+# Retry to rule out a host stall. Head-of-line blocking would delay every round.
 ok "big messages do not delay small ones" "true" \
 	"$(erlang "Round = fun Round(N) ->
 		rpc:call($alpha, net_echo, latency, []),
@@ -160,16 +159,16 @@ ok "erl_call -a works" "hello" \
 	"$(timeout 60 erl_call -c "$cookie" -name alpha@127.0.0.1 -a 'net_echo echo [hello]' 2>&1)"
 ok "a wrong cookie is refused" "pang" "$(erlang "net_adm:ping($alpha)" wrong)"
 wait_for "refused 'probe@127.0.0.1' 127.0.0.1 wrong cookie" "$work/alpha.log"
-ok "and reported with name and address" "1" \
+ok "the rejection is logged with name and address" "1" \
 	"$(grep -c "refused 'probe@127.0.0.1' 127.0.0.1 wrong cookie" "$work/alpha.log")"
 
-# A node of another host part, asked over the loopback by its alias.
+# Reach a node with a different host name through its loopback alias.
 "$echo_bin" "gamma@elsewhere.example" "$cookie" "$base" "$min" "$max" >"$work/gamma.log" 2>&1 &
 pids+=("$!")
 wait_for "registered" "$work/gamma.log"
 ok "a loopback caller finds the node under 127.0.0.1" "pong" \
 	"$(erlang "net_adm:ping('gamma@127.0.0.1')")"
-slay "${pids[-1]}"
+force_kill "${pids[-1]}"
 
 # A second process of the same name: refused, and the first link stays.
 before=$(grep -c '^up' "$work/beta.log")
@@ -179,11 +178,11 @@ double=$!
 pids+=("$double")
 wait_for "refused 'alpha@127.0.0.1' .* duplicate node name" "$work/beta.log"
 wait_for "refused 'alpha@127.0.0.1' EPMD" "$work/double.log"
-slay "$double"
+force_kill "$double"
 ok "a second node of the same name is refused" "$before 0" \
 	"$(grep -c '^up' "$work/beta.log") $(grep -c '^up' "$work/double.log")"
 
-# Garbage and silence on both ports.
+# Invalid input on both ports, and an idle connection.
 port=$(sed -n 's/^listening //p' "$work/alpha.log")
 (exec 3<>"/dev/tcp/127.0.0.1/$port" && printf 'GET / HTTP/1.1\r\n\r\n' >&3 && timeout 5 cat <&3) \
 	>/dev/null 2>&1
@@ -191,10 +190,10 @@ port=$(sed -n 's/^listening //p' "$work/alpha.log")
 	>/dev/null 2>&1
 (exec 3<>"/dev/tcp/127.0.0.1/$port" && timeout 8 cat <&3) >/dev/null 2>&1
 wait_for "did not finish its handshake" "$work/alpha.log"
-ok "garbage and silence are cut off" "pong" "$(erlang "net_adm:ping($alpha)")"
+ok "invalid and idle connections are closed" "pong" "$(erlang "net_adm:ping($alpha)")"
 
 # beta serves EPMD: when it dies alpha takes over; when it returns they link again.
-slay "$beta_pid"
+force_kill "$beta_pid"
 wait_for "^down beta" "$work/alpha.log"
 wait_for "serving its protocol" "$work/alpha.log"
 ok "EPMD is taken over by the survivor" "pong" "$(erlang "net_adm:ping($alpha)")"
@@ -220,18 +219,18 @@ node alpha "beta@127.0.0.1"
 alpha_pid=$pid
 wait_for "registered with the EPMD" "$work/beta.log"
 wait_for "^up beta" "$work/alpha.log"
-ok "Erlang's epmd serves us" "$(epmd -names | sort)" "$("$epmd_bin" -names | sort)"
-slay "$theirs_pid"
+ok "nodes register with Erlang's epmd" "$(epmd -names | sort)" "$("$epmd_bin" -names | sort)"
+force_kill "$theirs_pid"
 for _ in $(seq 1200); do
 	[ "$("$epmd_bin" -names 2>/dev/null | grep -c '^name')" = 2 ] && break
 	sleep 0.05
 done
-ok "and is replaced when it dies" "2" "$("$epmd_bin" -names | grep -c '^name')"
+ok "a node takes over when Erlang's epmd dies" "2" "$("$epmd_bin" -names | grep -c '^name')"
 kill "$alpha_pid" "$beta_pid"
 wait "$alpha_pid" "$beta_pid"
 ok "they close without a leak again" "0" "$?"
 
-# epmd alone: served, asked by real nodes, stopped.
+# Standalone epmd.
 "$epmd_bin" -port "$base" &
 pids+=("$!")
 for _ in $(seq 1200); do
@@ -244,7 +243,7 @@ for _ in $(seq 1200); do
 	"$epmd_bin" -names | grep -q '^name' || break
 	sleep 0.05
 done
-ok "and is killed by epmd -kill" "Killed 0" "$(epmd -kill) $(wait_gone "${pids[-1]}")"
+ok "epmd -kill stops our epmd" "Killed 0" "$(epmd -kill) $(wait_exit "${pids[-1]}")"
 
 echo "1..$count"
 exit $((failures > 0))

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Holds our evaluator against a real Erlang, byte for byte, over a file of expressions.
+# Compares the evaluator's output with Erlang/OTP's, byte for byte, for a file of expressions.
 #
 # usage: eval_differential.sh EVAL_CASES [EXPRESSIONS]
 # Exit 0: no difference. 1: differences, shown. 77 (skipped): no Erlang here, or OTP 26 or later.

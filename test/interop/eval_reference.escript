@@ -1,6 +1,6 @@
 #!/usr/bin/env escript
-%% What a real node makes of a file of expressions: each result as ~p, an exception as
-%% {Class,Reason}. All in one node, each with no variables bound.
+%% Evaluates each expression in a file with empty bindings. Prints results with ~p and
+%% exceptions as {Class,Reason}.
 -mode(compile).
 
 main([File]) ->

@@ -1,4 +1,4 @@
-# The scripts of the runbooks against pretended nodes: no root, no network.
+# The runbook scripts against fake nodes. Needs neither root nor a network.
 test('scripts of the runbooks', find_program('python3'), args: files('test_scripts.py'),
   suite: ['unit', 'runbook'], protocol: 'tap',
   env: {'PYTHONPATH': meson.project_source_root() / 'test' / 'lab', 'PYTHONDONTWRITEBYTECODE': '1'})
@@ -8,4 +8,4 @@ test('runbooks', find_program('python3'), args: files('test_executable.py'), sui
   env: {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1',
     'RUNBOOK_RESULTS': meson.project_build_root() / 'runbooks.json'},
   depends: [erlmcp_exe, admin_exe, erl_exe, epmd_exe], timeout: 400,
-  priority: 2) # The longest one, mostly of pauses that the runbooks ask for: it begins first, in company.
+  priority: 2) # Start first: this is the longest test, and it mostly waits.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What clients were told in a few worlds, judged by the linearizability checker.
+# Checks the client histories of a few simulation runs for linearizability.
 set -eu
 sim=$1
 lin=$2

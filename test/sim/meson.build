@@ -1,9 +1,9 @@
-# Whole clusters in virtual time (doc/internals/testing.md). Each kept schedule once made a check fail.
+# Simulator tests (doc/internals/testing.md). The schedules in kept/ are regression tests.
 foreach name : ['answer-while-promoted', 'claimed-and-left', 'forwarded-twice', 'corrupt-entry', 'corrupt-term', 'dies-after-commit', 'disk-hangs', 'fetch-outlived', 'flood', 'flood-in-turn', 'lagging-successor', 'learner-cannot-vote', 'left-behind', 'memory-moves', 'new-owners', 'newcomer-leads', 'older-release', 'only-voter-power', 'only-voter-stop', 'power-while-appends-wait', 'refused-second-sending',
   'slow-relay', 'snapshot-configuration', 'snapshot-lost', 'spare-left', 'standby-leads', 'stop-across-healing', 'wipe-and-split']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: 'sim', timeout: 120)
 endforeach
-# Several seeds, because any change in timing decides anew which of them restart a call during an elicitation.
+# Several seeds, because any change in timing affects which of them restart a call during an elicitation.
 test('kept tools-diverge', sim_exe, args: ['--plan', files('kept/tools-diverge.plan'), '--seed', '13', '--seeds', '4'],
   suite: 'sim', timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)

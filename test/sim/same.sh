@@ -1,5 +1,5 @@
 #!/bin/sh
-# One seed, one run: twice the same hash over everything that happened, told or not told.
+# Checks determinism: a seed must produce the same event hash with and without tracing.
 set -eu
 sim=$1
 for seed in 1 3 11 27 31; do

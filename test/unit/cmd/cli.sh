@@ -1,5 +1,5 @@
 #!/bin/sh
-# The programs as an operator meets them: one node on loopback, asked, stopped, killed, misused.
+# End-to-end tests of the command-line tools against one node on loopback.
 #
 # usage: cli.sh DIRECTORY-OF-THE-PROGRAMS; prints TAP. Needs no root and no network.
 set -u
@@ -16,17 +16,17 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 1' INT TERM
 
-# Ten ports of our own below those that the kernel hands out, so that nodes of other tests do not meet
-# this one: whoever holds the lock of a place has its ports, until this script ends.
-places=${TMPDIR:-/tmp}/erlmcp-cli-ports
-mkdir -p "$places"
+# Reserve ten ports below the ephemeral range. A lock held until this script exits keeps
+# concurrent runs from using the same ports.
+lock_dir=${TMPDIR:-/tmp}/erlmcp-cli-ports
+mkdir -p "$lock_dir"
 port=
-for place in $(seq 30000 10 32750); do
-	exec 9>"$places/$place"
-	flock -n 9 && port=$place && break
+for base_port in $(seq 30000 10 32750); do
+	exec 9>"$lock_dir/$base_port"
+	flock -n 9 && port=$base_port && break
 done
 if [ -z "$port" ]; then
-	echo "Bail out! all ports of $places are taken"
+	echo "Bail out! all ports of $lock_dir are taken"
 	exit 1
 fi
 export HOME="$home" ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 \
@@ -36,8 +36,8 @@ export HOME="$home" ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 \
 unset ERLMCP_SEED_NODES ERLMCP_QUORUM_SIZE ERLMCP_ROOT ERLMCP_VM_ARGS ERLMCP_SYS_CONFIG \
 	FORCE_SHUTDOWN SHUTDOWN_DELAY
 
-# Await the end of the node: a killed process lives on for a moment.
-await_end() {
+# Wait for the node to exit and release its data directory lock.
+wait_for_exit() {
 	while ! flock -n "$home/data/lock" true; do
 		sleep 0.1
 	done
@@ -62,7 +62,7 @@ ok() { # description, condition's result (0 or not)
 	fi
 }
 
-# The command ended with this code, and out or err holds these words (a fixed string).
+# Check the last command's exit code, and that out or err contains a fixed string.
 expect() { # description, exit code, file, words
 	if [ "$code" -eq "$2" ] && grep -qF -- "$4" "$home/$3"; then
 		ok "$1" 0
@@ -76,22 +76,22 @@ expect "ping without a node names the remedy" 1 err "start it with \`erlmcp star
 run "$bin/erlmcp" eval "1."
 expect "eval without a node has its own exit code" 2 err "is not running"
 run "$bin/erlmcp-admin" cluster status
-expect "a node that cannot be asked is exit code 2 of cluster status" 2 err "is not running"
+expect "cluster status exits with 2 if the node is unreachable" 2 err "is not running"
 run "$bin/erlmcp-admin" upstreams
-expect "upstreams of a node that cannot be asked are not said to be none" 1 out "does not answer"
+expect "upstreams reports an unreachable node instead of an empty list" 1 out "does not answer"
 run "$bin/erlmcp" nonsense
-expect "an unknown command is wrong usage" 64 err 'there is no command "nonsense"'
+expect "an unknown command is a usage error" 64 err 'there is no command "nonsense"'
 run "$bin/erlmcp" help exit-codes
-expect "help tells the exit code of a minority" 0 out " 76  foreground: stopped itself"
+expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config
 expect "config needs no node and hides the cookie" 0 out "cookie              = (set, fingerprint "
 grep -qF secret "$home/out"
-ok "no cookie is in what it printed" "$((1 - $?))"
+ok "the output does not contain the cookie" "$((1 - $?))"
 run "$bin/erlmcp" foreground --quorum-size 0
 expect "a bad option is a configuration error" 78 err "must be a whole number of nodes from 1"
 printf '\nhello world\n' >"$home/vm.args"
 run env ERLMCP_VM_ARGS="$home/vm.args" "$bin/erlmcp" foreground
-expect "a nonsense vm.args is named with line and column" 78 err "vm.args:2:1: a value stands"
+expect "a vm.args error includes line and column" 78 err "vm.args:2:1: a value stands"
 run env ERLMCP_DATA_DIR=/proc/none/data "$bin/erlmcp" foreground
 expect "a data directory that cannot be made is named" 70 out "/proc/none/data"
 
@@ -108,57 +108,57 @@ expect "eval prints the last value" 0 out "{3,'erlmcp@127.0.0.1'}"
 run "$bin/erlmcp" eval "1 + ."
 expect "a syntax error names line and column" 1 err "1:"
 run "$bin/erlmcp" eval "true = false."
-expect "an exception is told as Erlang's shell does" 1 err "no match of right hand side value"
+expect "exceptions are formatted as in the Erlang shell" 1 err "no match of right hand side value"
 run "$bin/erlmcp" rpc erlang length "[[a,b]]"
 expect "rpc calls a function" 0 out "2"
 run "$bin/erlmcp" rpc erlang node
 expect "rpc needs no arguments" 0 out "'erlmcp@127.0.0.1'"
 run "$bin/erlmcp" rpc erlang length "[[a,,b]]"
-expect "a syntax error of rpc has the place that was typed" 1 err "in ARGS: ** 1:5: "
+expect "rpc reports the position of a syntax error" 1 err "in ARGS: ** 1:5: "
 run "$bin/erlmcp" rpc erlang length "[[a]"
-expect "an argument of rpc that is cut short is told so" 1 err "in ARGS: ** it ends too soon"
+expect "rpc reports a truncated argument" 1 err "in ARGS: ** it ends too soon"
 run "$bin/erlmcp" rpc erlang length "[[Nobody]]"
-expect "an unbound variable of rpc has the place that was typed" 1 err "in ARGS: ** 1:3: variable"
+expect "rpc reports the position of an unbound variable" 1 err "in ARGS: ** 1:3: variable"
 run "$bin/erlmcp" rpc "erl ang" length "[[a]]"
-expect "a wrong module of rpc is told from a wrong argument" 1 err "in MODULE: ** 1:5: "
+expect "rpc distinguishes an invalid module from an invalid argument" 1 err "in MODULE: ** 1:5: "
 for attempt in 1 2 3 4 5 6 7 8 9 10; do
 	run "$bin/erlmcp" status
 	[ "$code" -eq 0 ] && break
 	sleep 0.2
 done
-expect "status is serving (after $attempt questions)" 0 out "erlmcp@127.0.0.1: serving"
+expect "status is serving (after $attempt attempts)" 0 out "erlmcp@127.0.0.1: serving"
 run "$bin/erlmcp-admin" cluster status --json
-expect "the status as JSON has the verdict first" 0 out \
+expect "JSON status starts with the node state" 0 out \
 	'{"version":1,"node":"erlmcp@127.0.0.1","state":"serving","side":"majority"'
 run "$bin/erlmcp-admin" cluster status
 expect "cluster status explains the quorum" 0 out "Quorum   1 in sight, 1 needed"
 run "$bin/erlmcp-admin" cluster sync
-expect "cluster sync tells that all are in step" 0 out "leader"
+expect "cluster sync lists the leader" 0 out "leader"
 ok "its table fits 80 columns" "$(awk 'length > 80 { bad = 1 } END { print bad + 0 }' "$home/out")"
 run "$bin/erlmcp-admin" cluster join
-expect "an order without a node is told its usage alone" 64 err "cluster join NODE"
-ok "and no other's" "$(grep -c "leave" "$home/err")"
+expect "cluster join without a node prints its usage" 64 err "cluster join NODE"
+ok "the usage omits other subcommands" "$(grep -c "leave" "$home/err")"
 run "$bin/erlmcp-admin" cluster jion erlmcp@10.0.0.1
-expect "a mistyped order is named" 64 err 'there is no command "cluster jion"'
+expect "an unknown subcommand is reported" 64 err 'there is no command "cluster jion"'
 run "$bin/erlmcp-admin" cluster join nobody
-expect "what is no node name is named, with the rule" 1 err '"nobody" must be a node name such as'
+expect "an invalid node name is reported with an example" 1 err '"nobody" must be a node name such as'
 run "$bin/erlmcp-admin" cluster leave erlmcp@10.0.0.1
-expect "who is no member is named, with where to look" 1 err \
+expect "cluster leave rejects a non-member" 1 err \
 	'erlmcp@10.0.0.1 is no member of this cluster: '
 run "$bin/erlmcp-admin" timeline --since yesterday
-expect "a wrong time is named, with right ones" 64 err "--since yesterday: it needs a time: 5m"
+expect "an invalid time is reported with examples" 64 err "--since yesterday: it needs a time: 5m"
 run "$bin/erlmcp-admin" metrics erlmcp_serving
-expect "metrics prints those whose name holds the pattern" 0 out "erlmcp_serving 1"
+expect "metrics filters by name" 0 out "erlmcp_serving 1"
 run "$bin/erlmcp" eval "{ok, Id} = erlmcp_session:create(counted), erlmcp_session:append(Id, 1, said),
 	erlmcp_session:replay(Id, 1, 0), erlmcp_session:pending(Id)."
-expect "a session without questions has none that wait" 0 out "{ok,[]}"
+expect "a new session has no pending input requests" 0 out "{ok,[]}"
 run "$bin/erlmcp-admin" metrics operation_seconds
 expect "replays of event logs are counted" 0 out \
 	'erlmcp_operation_seconds_count{endpoint="api",operation="replay"} 1'
-expect "and questions about what waits" 0 out \
+expect "queries for pending input requests are counted" 0 out \
 	'erlmcp_operation_seconds_count{endpoint="api",operation="pending"} 1'
 run "$bin/erlmcp-admin" metrics nonsense
-expect "a pattern that fits none is a failure" 1 err 'no metric has "nonsense" in its name'
+expect "metrics fails if no name matches" 1 err 'no metric has "nonsense" in its name'
 run "$bin/erlmcp-admin" metrics runbook
 expect "metrics runbook has the targets of RB-010" 0 out "Auto-Recovery Success     > 95%"
 "$bin/erlmcp-admin" metrics >"$home/metrics"
@@ -181,19 +181,19 @@ expect "an exception in erl is exit code 1" 1 err "no match of right hand side v
 
 pid=$("$bin/erlmcp" pid)
 kill -9 "$pid"
-await_end
+wait_for_exit
 run "$bin/erlmcp" start
 expect "after kill -9 the node starts again" 0 out "is up"
 run "$bin/erlmcp" restart
 expect "restart stops and starts" 0 out "is up"
 run "$bin/erlmcp" eval "init:stop()."
 expect "init:stop/0 is answered before the node ends" 0 out "ok"
-await_end
+wait_for_exit
 run "$bin/erlmcp" start
-expect "and the node starts again" 0 out "is up"
+expect "the node starts after init:stop/0" 0 out "is up"
 run "$bin/erlmcp" stop
-expect "stop waits for the end" 0 out "ok"
+expect "stop waits for the node to exit" 0 out "ok"
 run "$bin/erlmcp" ping
-expect "then nobody answers" 1 err "is not running"
+expect "ping fails after stop" 1 err "is not running"
 echo "1..$n"
 exit "$failed"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Help, manual pages and completion of the programs: really formatted, really sourced.
+# Tests help output, renders the manual pages and runs the completion scripts.
 #
 # usage: pages.sh DIRECTORY-OF-THE-PROGRAMS; prints TAP. Needs neither root nor a node.
 set -u
@@ -21,8 +21,8 @@ ok() { # description, condition's result (0 or not)
 	fi
 }
 
-# What bash would offer for these words; the last one is being typed.
-offers() { # program, words...
+# Write bash's completions for the last argument to the file out.
+complete_bash() { # program, words...
 	local name=_${1//-/_}
 	COMP_WORDS=("$@")
 	COMP_CWORD=$(($# - 1))
@@ -31,12 +31,12 @@ offers() { # program, words...
 	printf '%s\n' "${COMPREPLY[@]}" >out
 }
 
-offered() { # word
+has_completion() { # word
 	grep -qxF -- "$1" out
 }
 
-# The same in zsh: compadd tells what it is given.
-zoffers() { # program, words...
+# The same for zsh, with compadd replaced by a stub that prints its arguments.
+complete_zsh() { # program, words...
 	zsh -f -c 'autoload -Uz compinit && compinit -u -D -d '"$work"'/dump
 		source $1
 		compadd() { shift; print -rl -- "$@" }
@@ -56,7 +56,7 @@ for program in erlmcp erlmcp-admin; do
 	for verb in $("$bin/$program" completion bash | sed -n "/^	'')/,/;;/s/.*subs='\(.*\)'/\1/p"); do
 		"$bin/$program" "$verb" --help >out 2>&1 && grep -q "$verb\|KEY\|_" out || bad=1
 	done
-	ok "$program: every command knows --help" $bad
+	ok "$program: every command supports --help" $bad
 	"$bin/$program" man >"$program.1"
 	groff -man -Tutf8 -ww -z "$program.1" >out 2>&1 && [ ! -s out ]
 	ok "$program: the manual page formats without a warning" $?
@@ -76,31 +76,31 @@ for program in erlmcp erlmcp-admin; do
 	"$bin/$program" completion zsh >"_$program"
 done
 
-offers erlmcp-admin cl
-offered cluster
+complete_bash erlmcp-admin cl
+has_completion cluster
 ok "bash completes a command" $?
-offers erlmcp-admin cluster ""
-offered join && offered status && ! offered doctor
-ok "bash completes what is below a command" $?
-offers erlmcp-admin timeline --h
-offered --html && offered --help && ! offered --since
+complete_bash erlmcp-admin cluster ""
+has_completion join && has_completion status && ! has_completion doctor
+ok "bash completes a subcommand" $?
+complete_bash erlmcp-admin timeline --h
+has_completion --html && has_completion --help && ! has_completion --since
 ok "bash completes the flags of a command" $?
-offers erlmcp-admin --data-dir=/x timeline --s
-offered --since
-ok "bash looks past options" $?
-offers erlmcp e
-offered eval && ! offered stop
+complete_bash erlmcp-admin --data-dir=/x timeline --s
+has_completion --since
+ok "bash skips options" $?
+complete_bash erlmcp e
+has_completion eval && ! has_completion stop
 ok "bash completes erlmcp, too" $?
 
 if command -v zsh >/dev/null; then
-	zoffers erlmcp-admin ""
-	offered cluster && offered doctor && ! offered "not registered"
+	complete_zsh erlmcp-admin ""
+	has_completion cluster && has_completion doctor && ! has_completion "not registered"
 	ok "zsh completes a command" $?
-	zoffers erlmcp-admin cluster ""
-	offered join && ! offered doctor
-	ok "zsh completes what is below a command" $?
-	zoffers erlmcp-admin timeline --
-	offered --since && offered --html
+	complete_zsh erlmcp-admin cluster ""
+	has_completion join && ! has_completion doctor
+	ok "zsh completes a subcommand" $?
+	complete_zsh erlmcp-admin timeline --
+	has_completion --since && has_completion --html
 	ok "zsh completes the flags of a command" $?
 else
 	n=$((n + 1))
@@ -111,16 +111,16 @@ fi
 [ $? -eq 64 ] && grep -q "bash or zsh" out
 ok "another shell is refused" $?
 
-# Colour is for terminals, and not where NO_COLOR asks for none.
+# Color is used only on terminals, and NO_COLOR disables it.
 esc=$(printf '\033')
-coloured() { # settings...
+uses_color() { # settings...
 	env "$@" HOME="$work" ERLMCP_DATA_DIR="$work/none" ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret \
 		script -qec "$bin/erlmcp-admin doctor" /dev/null </dev/null >out
 	grep -q "$esc\[" out
 }
-coloured TERM=xterm
-ok "a terminal gets colour" $?
-! coloured TERM=xterm NO_COLOR=1
+uses_color TERM=xterm
+ok "a terminal gets color" $?
+! uses_color TERM=xterm NO_COLOR=1
 ok "NO_COLOR is respected" $?
 
 echo "1..$n"

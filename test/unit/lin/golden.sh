@@ -1,5 +1,5 @@
 #!/bin/sh
-# golden.sh LINCHECK DIRECTORY: every history in it gets the verdict that its name begins with.
+# golden.sh LINCHECK DIRECTORY: checks each history against the result in its file name prefix.
 set -eu
 lincheck=$1
 bad=0
@@ -8,7 +8,7 @@ n=0
 for file in "$2"/*.jsonl; do
 	name=${file##*/}
 	code=0
-	said=$("$lincheck" "$file" 2>&1) || code=$?
+	output=$("$lincheck" "$file" 2>&1) || code=$?
 	case $name in
 	good-*) expected=0 ;;
 	bad-*) expected=1 ;;
@@ -19,7 +19,7 @@ for file in "$2"/*.jsonl; do
 		;;
 	esac
 	if [ "$code" != "$expected" ]; then
-		echo "$name: exit code $code, expected $expected: $said"
+		echo "$name: exit code $code, expected $expected: $output"
 		bad=1
 	fi
 	n=$((n + 1))

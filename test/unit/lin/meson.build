@@ -5,7 +5,7 @@ foreach name : ['history', 'lin', 'memo', 'memory']
     link_args: lin_test_args.get(name, [])),
     suite: ['unit', 'lin'], timeout: 120, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
-# The name of a golden history begins with the verdict that it must get.
+# The file name of a golden history starts with its expected result.
 test('golden histories', find_program('golden.sh'),
   args: [lincheck_exe, meson.project_source_root() / 'test/golden/histories'],
   suite: ['golden', 'lin'])

@@ -10,8 +10,8 @@ foreach name : ['archive', 'commands', 'golden', 'snapshot', 'digest_checkpoint'
     timeout: 120, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
 
-# What the state costs with a million sessions: run by hand.
+# Manual benchmark: the cost of a million sessions.
 executable('measure_state', 'measure_state.c', dependencies: [store_dep], build_by_default: false)
 
-# How long large texts hold up everything else: run by hand.
+# Manual benchmark: how long blobs block other operations.
 executable('measure_large', 'measure_large.c', dependencies: [store_dep], include_directories: [src_inc, test_inc], build_by_default: false)

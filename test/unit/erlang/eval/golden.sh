@@ -1,5 +1,5 @@
 #!/bin/sh
-# The results that a real Erlang gave, without a real Erlang.
+# Compares the evaluator with recorded Erlang/OTP results. Does not require Erlang.
 #
 # usage: golden.sh EVAL_CASES EXPRESSIONS EXPECTED
 set -eu
