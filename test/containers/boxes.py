@@ -1,9 +1,9 @@
-"""The vocabulary of the container tests: a deployment of one of our compose files on an engine.
+"""Container test fixture: a deployment of one of the Compose files.
 
     with Boxes("rb-008", ["erlmcp", "erlmcp-node2", "erlmcp-node3"], "erlmcp-network") as boxes:
         boxes.expect("docker exec erlmcp epmd -names", "name erlmcp at port")
 
-A file of stories shares one deployment, as an operator has one; each story leaves it whole.
+The tests in a file share one deployment, and each must leave it healthy.
 """
 
 import atexit
@@ -13,21 +13,21 @@ import re
 import subprocess
 import sys
 
-from engine import TOP, Engine, NoEngine  # which also makes the lab's files known
+from engine import TOP, Engine, NoEngine  # also adds test/lab to sys.path
 
 import tap
 from lab import NOT_SERVED, build_directory, wait_until
 
 COOKIE = "container-cookie"
 VERSION = "test"
-PATIENCE_S = 90  # for what comes about in the end, however busy the machine is
-# What changes something is done once; anything else is a question and may be asked again.
-CHANGES = re.compile(r"docker (compose|network (dis)?connect|run|start|stop|rm|rmi)\b|\btc qdisc|"
+TIMEOUT_S = 90  # allows for a heavily loaded machine
+# These commands run once. All others are treated as read-only and may be retried.
+MUTATING_COMMAND = re.compile(r"docker (compose|network (dis)?connect|run|start|stop|rm|rmi)\b|\btc qdisc|"
                      r"init:stop")
 
 
 def make_image(engine):
-    """The image of this build, as the users' `make image` makes it, under a tag of the tests."""
+    """Build the image as `make image` does, with a test tag. Return the root file system archive."""
     archive = os.path.join(build_directory(), "image", "root.tar")
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "image.py"),
                            build_directory(), archive], capture_output=True, text=True,
@@ -58,9 +58,9 @@ class Boxes:
         self.engine.__enter__()
         try:
             if not self.engine.own():
-                self.refuse_to_disturb()
+                self.check_names_unused()
             self.archive = make_image(self.engine)
-            self.try_one()
+            self.check_can_run()
         except BaseException:
             self.engine.close()
             raise
@@ -72,52 +72,52 @@ class Boxes:
             self.run(f"docker rmi erlmcp:{VERSION}")
         self.engine.close()
 
-    def try_one(self):
-        """Not every machine that can start our podman lets it run a container."""
+    def check_can_run(self):
+        """Raise NoEngine if the private Podman started but cannot run containers."""
         done = self.engine.run(f"docker run --rm erlmcp:{VERSION} version")
         if done.returncode != 0 and self.engine.own():
             raise NoEngine(f"podman cannot run a container here: {done.stderr.strip()}")
 
-    def refuse_to_disturb(self):
-        """An engine that is not ours may run somebody's deployment under these names."""
+    def check_names_unused(self):
+        """Raise NoEngine if an existing deployment uses the same container or network names."""
         for name in self.names:
             if self.engine.docker("inspect", name).returncode == 0:
                 raise NoEngine(f"the engine here has a container {name} already")
         if self.engine.docker("network", "inspect", self.network).returncode == 0:
             raise NoEngine(f"the engine here has a network {self.network} already")
 
-    # Lines of a runbook
+    # Runbook commands
 
     def run(self, line, timeout=240, **settings):
-        """Exit code and output of a line of a runbook."""
+        """Run a shell command and return its exit code and output."""
         done = self.engine.run(line, timeout, **{**self.settings, **settings})
         return done.returncode, done.stdout + done.stderr
 
     def expect(self, line, *words, **settings):
-        """A line of a runbook that succeeds and says these words; returns what it says.
+        """Assert that a command succeeds and prints all of `words`. Return its output.
 
-        A question may come in a busy moment in which a node is lost or nobody leads."""
-        return self.await_line(line, *words, timeout=0 if CHANGES.search(line) else PATIENCE_S,
+        Read-only commands are retried, because load can cause a brief loss of a node or the leader."""
+        return self.await_line(line, *words, timeout=0 if MUTATING_COMMAND.search(line) else TIMEOUT_S,
                                **settings)
 
-    def await_line(self, line, *words, timeout=PATIENCE_S, **settings):
-        """A line that is repeated until it succeeds and says these words; returns what it says."""
+    def await_line(self, line, *words, timeout=TIMEOUT_S, **settings):
+        """Retry a command until it succeeds and prints all of `words`. Return its output."""
         last = []
 
-        def said():
+        def matches():
             last[:] = self.run(line, **settings)
             return last[0] == 0 and all(word in last[1] for word in words)
         try:
-            wait_until(said, timeout)
+            wait_until(matches, timeout)
         except AssertionError:
             raise AssertionError(f"{line}: exit {last[0]}, not {words}: {last[1]}") from None
         return last[1]
 
-    def await_name(self, asker, name, address):
-        """A container finds another by its name, at its address of today.
+    def await_name(self, client, name, address):
+        """Wait until container `client` resolves `name` to `address`.
 
-        Podman's name server misses a change now and then; the next change tells it."""
-        line = f"docker exec {asker} timeout 8 ping -c 1 {name}"
+        Podman's DNS server sometimes misses an update. Starting another container refreshes it."""
+        line = f"docker exec {client} timeout 8 ping -c 1 {name}"
         for _ in range(12):
             try:
                 return self.await_line(line, address, timeout=3)
@@ -128,10 +128,10 @@ class Boxes:
                         f"erlmcp:{VERSION}")
         return self.expect(line, address)
 
-    # Questions
+    # Queries
 
     def eval(self, name, expression):
-        """The value that a node prints, once it is served."""
+        """Evaluate an expression on a node, retrying while the node is unavailable."""
         line = f"docker exec {name} /opt/erlmcp/bin/erlmcp eval '{expression}'"
         last = []
 
@@ -139,13 +139,13 @@ class Boxes:
             last[:] = [self.expect(line).strip()]
             return not NOT_SERVED.search(last[0])
         try:
-            wait_until(served, PATIENCE_S)
+            wait_until(served, TIMEOUT_S)
         except AssertionError:
             raise AssertionError(f"{line}: {last[0]}") from None
         return last[0]
 
     def status(self, name):
-        """The node's own verdict; {} when it gives none."""
+        """Return the node's cluster status, or {} if it does not respond."""
         done = self.engine.docker("exec", name, "erlmcp-admin", "cluster", "status", "--json")
         try:
             return json.loads(done.stdout)
@@ -156,7 +156,7 @@ class Boxes:
         return self.status(name).get("state")
 
     def box(self, name):
-        """What the engine knows of a container."""
+        """Return the `docker inspect` data of a container."""
         return self.engine.inspect(name)[0]
 
     def address(self, name):
@@ -164,7 +164,7 @@ class Boxes:
         return networks.get(self.network, {}).get("IPAddress", "")
 
     def starts(self, name):
-        """Tells one life of a container from the next."""
+        """Return the container's start time, which changes with each restart."""
         return self.box(name)["State"]["StartedAt"]
 
     def down(self, name):
@@ -176,12 +176,12 @@ class Boxes:
         return self.box(name)["State"]["Health"]["Status"]
 
     def await_health(self, name, wanted, timeout=180):
-        """Await a state of health; a podman of our own is asked to check right now."""
-        def is_so():
+        """Wait for a health status. On the private Podman, trigger the checks immediately."""
+        def has_health():
             if self.engine.own():
                 self.engine.check_health(name)
             return self.health(name) == wanted
-        wait_until(is_so, timeout, f"{name} is {wanted}")
+        wait_until(has_health, timeout, f"{name} is {wanted}")
 
     def lines(self, name, pattern):
         """Lines of a container's log."""
@@ -190,31 +190,31 @@ class Boxes:
 
     # The cluster
 
-    def wait_serving(self, *names, timeout=PATIENCE_S):
-        """Await that each of these containers (default: all) serves, with all members in sight."""
+    def wait_serving(self, *names, timeout=TIMEOUT_S):
+        """Wait until these containers (default: all) are serving and reach all members."""
         for name in names or self.names:
             wait_until(lambda name=name: self.state(name) == "serving", timeout,
                        f"{name} serves with all members")
 
     def in_sync(self):
-        """Are all copies of the state equal, by the members' own comparison?"""
+        """Return whether all nodes are serving, have no alarms and report the same store state."""
         views = [self.status(name) for name in self.names]
         stores = [view.get("store") for view in views]
-        whole = all(view.get("state") == "serving" and not view.get("alarms") for view in views)
-        return whole and stores[0] and all(store == stores[0] for store in stores)
+        healthy = all(view.get("state") == "serving" and not view.get("alarms") for view in views)
+        return healthy and stores[0] and all(store == stores[0] for store in stores)
 
-    def wait_in_sync(self, timeout=PATIENCE_S):
-        wait_until(self.in_sync, timeout, "all serve, equal, and nothing is alarmed")
+    def wait_in_sync(self, timeout=TIMEOUT_S):
+        wait_until(self.in_sync, timeout, "all nodes are in sync, without alarms")
         self.await_line(f"docker exec {self.names[0]} /opt/erlmcp/bin/erlmcp eval "
                         "'erlmcp_session_ha:validate_consistency().'", "status => consistent")
 
     def create_session(self, name):
-        """Have a session created by a node; it is expected to be everywhere from then on."""
+        """Create a session on a node and record it for expect_sessions()."""
         created = self.eval(name, "erlmcp_session:create(containers).")
         self.sessions.append(re.search(r'<<"[^"]*">>', created).group(0))
 
     def expect_sessions(self):
-        """Every node knows every session that was acknowledged by any."""
+        """Assert that every acknowledged session exists on every node."""
         for name in self.names:
             for session in self.sessions:
                 found_it = self.eval(name, f"erlmcp_session:get({session}).")
@@ -228,8 +228,8 @@ class Boxes:
                 print(f"# {name}: {line}")
 
 
-def tell(which, names, network, stories):
-    """Run a file's stories on one deployment; each is handed it. Skips where there is no engine."""
+def tell(which, names, network, tests):
+    """Run a file's tests on one shared deployment, or skip them if no engine is available."""
     boxes = Boxes(which, names, network)
     try:
         boxes.__enter__()
@@ -238,27 +238,27 @@ def tell(which, names, network, stories):
 
         def skipped():
             raise tap.Skip(reason)
-        tap.main({name: named(name, story, skipped) for name, story in found(stories)})
+        tap.main({name: named(name, test, skipped) for name, test in find_tests(tests)})
     atexit.register(boxes.__exit__)
 
-    def telling(story):
-        def told():
+    def with_logs(test):
+        def run_test():
             try:
-                story(boxes)
+                test(boxes)
             except BaseException:
                 boxes.show_logs()
                 raise
-        return told
-    tap.main({name: named(name, story, telling(story)) for name, story in found(stories)})
+        return run_test
+    tap.main({name: named(name, test, with_logs(test)) for name, test in find_tests(tests)})
 
 
-def found(stories):
-    return [(name, value) for name, value in stories.items() if name.startswith("test_")]
+def find_tests(tests):
+    return [(name, value) for name, value in tests.items() if name.startswith("test_")]
 
 
-def named(name, story, function):
-    """A function under a story's name and title: tap reads both."""
+def named(name, test, function):
+    """Wrap `function` with the test's name and docstring, which tap reports."""
     def own():
         function()
-    own.__name__, own.__doc__ = name, story.__doc__
+    own.__name__, own.__doc__ = name, test.__doc__
     return own

@@ -1,18 +1,18 @@
-"""A container engine for the tests: the one that answers here, or a podman of our own.
+"""Container engine for the tests: the host's engine if one is running, otherwise a private Podman.
 
     with Engine() as engine:
-        engine.run("docker ps | grep erlmcp")          # a line of a runbook, in a shell
+        engine.run("docker ps | grep erlmcp")          # runs in a shell
 
-A machine without an engine gets podman, started for the tests alone in namespaces of its own:
+The private Podman runs in its own namespaces:
 
-    unshare (our child; dies with us, and with it everything below)
-    `- tini, process 1 of the new process ids
+    unshare (exits with this process, and kills its descendants)
+    `- tini, PID 1 of the new PID namespace
        `- podman system service  <- socket <- docker, docker compose (a PATH directory below build)
           `- conmon - runc - the containers, on bridges in the private network namespace
 
-Its storage, state and networks are in memory, in the private mount namespace: nothing of the
-machine is set, and nothing is left when that one process has ended. It serves Docker's API, so the
-docker command, where there is one, and docker-compose talk to it as they would to a daemon.
+Its storage, state and networks are on a tmpfs in the private mount namespace, so it does not
+change the host and leaves nothing behind. It serves the Docker API, which the docker command
+(if installed) and docker-compose use.
 
     engine.py [COMMAND...]      runs a command (default: a shell) where docker is this engine
 """
@@ -32,7 +32,7 @@ import time
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-from fabric import die_with_parent  # noqa: E402 (the path comes first)
+from fabric import die_with_parent  # noqa: E402 (needs sys.path)
 
 PACKAGES = "tools/deps.sh tools/packages-containers.txt installs what is missing"
 START_MAX_S = 90
@@ -40,13 +40,13 @@ START_MAX_S = 90
 FILES_MAX = min(20000, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
 PROCESSES_MAX = 1000
 
-# An address that no network has: the name server of the private namespace, see names.py.
-NAMES = "192.0.2.53"
+# Documentation address (RFC 5737) for the DNS server of the private namespace; see names.py.
+DNS_ADDRESS = "192.0.2.53"
 INSIDE = """\
 set -e
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/storage
-# Containers inherit neither the names nor the name servers of this machine.
+# Hide the host's /etc/hosts and DNS servers from the containers.
 printf '127.0.0.1 localhost\\n' >/run/hosts
 printf 'nameserver {names}\\n' >/run/resolv.conf
 mount --bind /run/hosts /etc/hosts
@@ -76,7 +76,7 @@ driver = "overlay"
 graphroot = "/run/storage"
 runroot = "/run/containers"
 """
-# docker, without a docker command: podman understands the same words, but for compose.
+# Wrapper for `docker`. Falls back to podman, which accepts the same subcommands except compose.
 DOCKER = """\
 #!/bin/sh
 export DOCKER_HOST='{host}' DOCKER_CONFIG='{config}' DOCKER_BUILDKIT=0
@@ -91,21 +91,21 @@ exec podman --url "$DOCKER_HOST" "$@"
 """
 PLUGIN = """\
 #!/bin/sh
-# docker compose, by the docker-compose command.
+# Implements `docker compose` with docker-compose.
 if [ "$1" = docker-cli-plugin-metadata ]; then
 	echo '{"SchemaVersion":"0.1.0","Vendor":"Debian","Version":"1","ShortDescription":"Compose"}'
 	exit
 fi
 [ "$1" != compose ] || shift
-# Told by this, version 2 would take itself for the plugin.
+# With this variable set, Compose 2 would run in plugin mode.
 unset DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND
 exec docker-compose "$@"
 """
-# Podman gives a network options of its own, and forgets those of its driver. Compose 1.29 takes that
-# for a change and refuses to use the network again; so it is told to use it as it is.
+# Podman adds network options and drops the driver options. Compose 1.29 treats that as a
+# configuration change and refuses to reuse the network, so declare it external.
 PODMANS_PLUGIN = """\
 #!/bin/sh
-# docker compose, by the docker-compose command, for a podman: networks that are there are used as they are.
+# Implements `docker compose` with docker-compose for Podman, reusing existing networks.
 if [ "$1" = docker-cli-plugin-metadata ]; then
 	echo '{"SchemaVersion":"0.1.0","Vendor":"Debian","Version":"1","ShortDescription":"Compose"}'
 	exit
@@ -130,7 +130,7 @@ exit $code
 
 
 class NoEngine(Exception):
-    """The reason why no engine can be had here."""
+    """No container engine is available. The message gives the reason."""
 
 
 def write(path, text, mode=0o644):
@@ -141,7 +141,7 @@ def write(path, text, mode=0o644):
 
 
 def succeeds(*words, **settings):
-    """Does a command end well, and soon?"""
+    """Return whether a command exits with 0 within 60 seconds."""
     try:
         return subprocess.run(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                               timeout=60, check=False, **settings).returncode == 0
@@ -150,21 +150,21 @@ def succeeds(*words, **settings):
 
 
 def why_no_podman():
-    """What podman of our own lacks here, or None."""
+    """Return the reason a private Podman cannot start, or None."""
     if os.geteuid() != 0:
-        return "no engine answers, and podman for the tests needs root"
+        return "no engine is running, and podman for the tests needs root"
     for program in ("podman", "runc", "tini", "docker-compose", "unshare", "iptables"):
         if not shutil.which(program):
-            return f"no engine answers, and {program} is not installed: {PACKAGES}"
+            return f"no engine is running, and {program} is not installed: {PACKAGES}"
     if not succeeds("unshare", "--net", "--mount", "--pid", "--fork", "true"):
-        return "no engine answers, and namespaces are not allowed here"
+        return "no engine is running, and namespaces are not allowed here"
     return None
 
 
 def make_directory():
-    """A directory for one engine; those of runs that were killed are removed on the way.
+    """Create an engine directory and remove those left by killed runs.
 
-    Unix sockets have short names: it is not below a build directory."""
+    It is outside the build directory because Unix socket paths are limited in length."""
     for name in os.listdir(tempfile.gettempdir()):
         owner = re.match(r"erlmcp-engine-(\d+)-", name)
         if owner and not os.path.exists(f"/proc/{owner.group(1)}"):
@@ -172,8 +172,8 @@ def make_directory():
     return tempfile.mkdtemp(prefix=f"erlmcp-engine-{os.getpid()}-")
 
 
-class HealthClock(threading.Thread):
-    """Podman leaves the clock of health checks to systemd; without one, this is the clock."""
+class HealthCheckTimer(threading.Thread):
+    """Runs periodic health checks, which Podman normally schedules through systemd."""
 
     def __init__(self, engine):
         super().__init__(daemon=True)
@@ -197,7 +197,7 @@ class HealthClock(threading.Thread):
 
 
 class Engine:
-    """docker and docker compose, whoever answers to them. Ends what it began."""
+    """Context manager that provides docker and docker compose, and stops any engine it started."""
 
     def __init__(self):
         self.directory = None
@@ -209,7 +209,7 @@ class Engine:
     def __enter__(self):
         try:
             if succeeds("docker", "info"):
-                self.use_what_is_there()
+                self.use_host_engine()
             else:
                 self.start_podman()
         except BaseException:
@@ -221,26 +221,26 @@ class Engine:
         self.close()
 
     def own(self):
-        """Is this engine ours alone?"""
+        """Return whether this is the private Podman."""
         return self.url is not None
 
     def is_podman(self):
-        """Podman answers as docker does, but leaves some things out."""
+        """Return whether the engine is Podman, whose output omits some Docker fields."""
         return self.own() or "conmon" in self.docker("version").stdout.lower()
 
-    # Finding one
+    # Startup
 
-    def use_what_is_there(self):
-        """The engine of this machine; only `docker compose` may be missing."""
+    def use_host_engine(self):
+        """Use the host's engine, adding a `docker compose` plugin if necessary."""
         if succeeds("docker", "compose", "version"):
             return
         if not shutil.which("docker-compose"):
             raise NoEngine(f"docker has no compose, nor is docker-compose installed: {PACKAGES}")
         self.directory = make_directory()
         config = os.path.join(self.directory, "config")
-        theirs = os.environ.get("DOCKER_CONFIG", os.path.expanduser("~/.docker"))
-        if os.path.isdir(theirs):
-            shutil.copytree(theirs, config)
+        user_config = os.environ.get("DOCKER_CONFIG", os.path.expanduser("~/.docker"))
+        if os.path.isdir(user_config):
+            shutil.copytree(user_config, config)
         write(os.path.join(config, "cli-plugins", "docker-compose"), PLUGIN, 0o755)
         self.environment["DOCKER_CONFIG"] = config
 
@@ -255,16 +255,16 @@ class Engine:
         with open(os.path.join(self.directory, "log"), "wb") as log:
             self.process = subprocess.Popen(
                 ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child",
-                 "sh", "-c", INSIDE.format(names=NAMES), "podman", socket,
+                 "sh", "-c", INSIDE.format(names=DNS_ADDRESS), "podman", socket,
                  os.path.dirname(os.path.abspath(__file__))], stdin=subprocess.DEVNULL, stdout=log,
                 stderr=log, env={**os.environ, **self.podman_settings()},
                 preexec_fn=die_with_parent)
         end = time.monotonic() + START_MAX_S
         while not self.docker("version").returncode == 0:
             if self.process.poll() is not None or time.monotonic() > end:
-                raise NoEngine(f"podman does not start here: {self.log_end()}")
+                raise NoEngine(f"podman failed to start: {self.log_end()}")
             time.sleep(0.1)
-        self.clock = HealthClock(self)
+        self.clock = HealthCheckTimer(self)
         self.clock.start()
 
     def podman_settings(self):
@@ -273,7 +273,7 @@ class Engine:
                 "DISABLE_HC_SYSTEMD": "true"}
 
     def write_settings(self):
-        """Files that only our podman reads, and the commands that only our children find."""
+        """Write the private Podman's configuration and the wrapper commands for child processes."""
         inside = self.directory
         write(os.path.join(inside, "containers.conf"),
               CONTAINERS_CONF.format(files=FILES_MAX, processes=PROCESSES_MAX))
@@ -287,24 +287,24 @@ class Engine:
         self.environment.update(PATH=os.path.join(inside, "bin") + ":" + os.environ["PATH"],
                                 DOCKER_HOST=self.url)
 
-    def log_end(self):
+    def log_tail(self):
         with open(os.path.join(self.directory, "log"), encoding="utf-8", errors="replace") as log:
-            return " ".join(log.read().splitlines()[-3:]) or "it says nothing"
+            return " ".join(log.read().splitlines()[-3:]) or "no output"
 
-    # Using it
+    # Commands
 
     def docker(self, *words, timeout=240):
-        """The finished docker command."""
+        """Run docker and return the CompletedProcess."""
         return subprocess.run(["docker", *words], capture_output=True, text=True, timeout=timeout,
                               check=False, env=self.environment)
 
     def run(self, line, timeout=240, cwd=TOP, **settings):
-        """A line of a shell in which docker is this engine: the finished process."""
+        """Run a shell command against this engine and return the CompletedProcess."""
         return subprocess.run(["sh", "-c", line], capture_output=True, text=True, timeout=timeout,
                               check=False, cwd=cwd, env={**self.environment, **settings})
 
     def on_host(self, line):
-        """The line that runs a command on the engine's host, where published ports are."""
+        """Wrap a command so that it runs in the network namespace that has the published ports."""
         return f"nsenter --net --target {self.process.pid} {line}" if self.own() else line
 
     def inspect(self, *names):
@@ -321,20 +321,20 @@ class Engine:
                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=240,
                        check=False)
 
-    # Ending it
+    # Shutdown
 
     def close(self):
         if self.clock:
             self.clock.close()
             self.clock = None
         if self.process:
-            self.end_podman()
+            self.stop_podman()
         if self.directory:
             shutil.rmtree(self.directory, ignore_errors=True)
             self.directory = None
 
-    def end_podman(self):
-        """Containers first, so that their control groups go; then the one process."""
+    def stop_podman(self):
+        """Remove the containers first, to release their cgroups, then kill Podman."""
         done = self.docker("ps", "-aq", "--no-trunc")
         names = done.stdout.split()
         if names:
@@ -342,11 +342,11 @@ class Engine:
         self.process.kill()
         self.process.wait()
         self.process = None
-        remove_groups(names)
+        remove_cgroups(names)
 
 
-def remove_groups(names):
-    """Remove the empty control groups of containers that were not ended in order."""
+def remove_cgroups(names):
+    """Remove the empty cgroups of containers that did not stop cleanly."""
     for directory, _, _ in list(os.walk("/sys/fs/cgroup", topdown=False)):
         base = os.path.basename(directory)
         ours = re.sub(r"^libpod-(conmon-)?", "", base) in names
@@ -354,7 +354,7 @@ def remove_groups(names):
             try:
                 os.rmdir(directory)
             except OSError:
-                pass  # in use, so not only ours
+                pass  # still in use by another engine
 
 
 def main(words):
@@ -364,7 +364,7 @@ def main(words):
         signal.signal(number, interrupted)
     try:
         with Engine() as engine:
-            print("engine: podman of our own" if engine.own() else "engine: the machine's",
+            print("engine: private podman" if engine.own() else "engine: host",
                   file=sys.stderr)
             words = words or [os.environ.get("SHELL", "/bin/sh")]
             sys.exit(subprocess.run(words, env=engine.environment, check=False).returncode)

@@ -1,9 +1,9 @@
-"""The StatefulSet of deploy/kubernetes as containers: what kubelet and its controller do with the rendered manifests.
+"""Runs the StatefulSet of deploy/kubernetes as containers, emulating kubelet and the controller.
 
-    Pods(DIRECTORY, OVERLAY)        its state is in the directory: `kubectl` there works on the same pods
+    Pods(DIRECTORY, OVERLAY)        keeps its state in DIRECTORY, shared with the fake `kubectl` there
 
-Security context, command, environment, volumes, probes, hooks and headless names are those of the manifests. A
-field that is not known here is refused, so that none is passed over without a word.
+Security context, command, environment, volumes, probes, hooks and DNS names come from the manifests.
+Unsupported fields are rejected, so that none is silently ignored.
 """
 
 import json
@@ -16,15 +16,15 @@ import time
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.append(os.path.join(TOP, "test", "deploy"))
 
-from policies import Policies  # noqa: E402 (the path comes first)
+from policies import Policies  # noqa: E402 (needs sys.path)
 
 NETWORK = "erlmcp-pods"
 SUBNET = "10.177.77"
 COOKIE = "a-cookie-of-the-test-for-pods"
 READY_MAX_S = 120
-# Where pods run, and for whom; nothing that a container has.
-ELSEWHERE = {"affinity", "topologySpreadConstraints", "serviceAccountName", "automountServiceAccountToken"}
-POD = ELSEWHERE | {"containers", "volumes", "securityContext", "terminationGracePeriodSeconds"}
+# Scheduling and service account fields have no container equivalent.
+IGNORED_FIELDS = {"affinity", "topologySpreadConstraints", "serviceAccountName", "automountServiceAccountToken"}
+POD = IGNORED_FIELDS | {"containers", "volumes", "securityContext", "terminationGracePeriodSeconds"}
 POD_SECURITY = {"runAsNonRoot", "runAsUser", "runAsGroup", "fsGroup", "fsGroupChangePolicy", "seccompProfile", "sysctls"}
 CONTAINER = {"name", "image", "imagePullPolicy", "command", "env", "envFrom", "ports", "startupProbe", "livenessProbe",
              "readinessProbe", "lifecycle", "resources", "securityContext", "volumeMounts"}
@@ -37,18 +37,18 @@ def docker(*words, check=True, timeout=240):
     return done
 
 
-def known(value, keys):
-    assert set(value) <= keys, f"not known to these pods: {set(value) - keys}"
+def check_fields(value, keys):
+    assert set(value) <= keys, f"unsupported manifest fields: {set(value) - keys}"
     return value
 
 
 def render(overlay):
-    import manifests  # late: its schemas take a second, and `kubectl exec` needs none
+    import manifests  # deferred: loading the schemas takes a second, and `kubectl exec` does not need them
     return manifests.render(os.path.join(manifests.KUBERNETES, "overlays", overlay))
 
 
 class Pods:
-    """host: a process in the network namespace of the engine's bridges, where policies are kept; None: they are not."""
+    """Emulated pods. `host` is a PID in the engine's network namespace, or None to disable network policies."""
 
     def __init__(self, directory, overlay, image=None, network=NETWORK, host=None):
         self.path = os.path.join(directory, "pods.json")
@@ -59,8 +59,8 @@ class Pods:
             self.state = json.load(file)
         self.objects = render(self.state["overlay"])
         self.set = self.find("StatefulSet", "erlmcp")["spec"]
-        self.spec = known(self.set["template"]["spec"], POD)
-        self.container = known(self.spec["containers"][0], CONTAINER)
+        self.spec = check_fields(self.set["template"]["spec"], POD)
+        self.container = check_fields(self.spec["containers"][0], CONTAINER)
         self.space = self.find("StatefulSet", "erlmcp")["metadata"]["namespace"]
         self.objects += self.state["policies"].values()
         self.policies = Policies(self.objects, self.state["host"]) if self.state["host"] else None
@@ -75,7 +75,7 @@ class Pods:
     def replicas(self):
         return self.state["replicas"] or self.set["replicas"]
 
-    # What a container is started with
+    # Container options
 
     def environment(self, pod):
         found = {}
@@ -83,7 +83,7 @@ class Pods:
             if "configMapRef" in source:
                 found.update(self.find("ConfigMap", source["configMapRef"]["name"])["data"])
             else:
-                assert source["secretRef"]["optional"]  # there is none
+                assert source["secretRef"]["optional"]  # the secret does not exist
         for one in self.container["env"]:
             origin = one.get("valueFrom", {})
             if "fieldRef" in origin:
@@ -95,8 +95,8 @@ class Pods:
         return {**found, **self.state["env"]}
 
     def security(self):
-        pod = known(self.spec["securityContext"], POD_SECURITY)
-        own = known(self.container["securityContext"], SECURITY)
+        pod = check_fields(self.spec["securityContext"], POD_SECURITY)
+        own = check_fields(self.container["securityContext"], SECURITY)
         assert pod["runAsUser"] != 0 and pod["seccompProfile"] == {"type": "RuntimeDefault"}
         assert own["readOnlyRootFilesystem"] and not own["allowPrivilegeEscalation"]
         words = ["--read-only", "--security-opt", "no-new-privileges", "--user", f"{pod['runAsUser']}:{pod['runAsGroup']}",
@@ -108,7 +108,7 @@ class Pods:
         return words
 
     def volumes(self, pod):
-        """Volumes as kubelet hands them over: they belong to root and to the pod's group."""
+        """Create volumes owned by root and the pod's group, as kubelet does. Return the docker arguments."""
         words = []
         claims = {one["metadata"]["name"] for one in self.set["volumeClaimTemplates"]}
         maps = {one["name"]: one["configMap"]["name"] for one in self.spec["volumes"] if "configMap" in one}
@@ -127,7 +127,7 @@ class Pods:
         return words
 
     def files(self, name):
-        """The directory that a map of files is mounted as."""
+        """Write a ConfigMap's files to a directory and return its path."""
         directory = os.path.join(os.path.dirname(self.path), name)
         os.makedirs(directory, exist_ok=True)
         for key, text in self.find("ConfigMap", name)["data"].items():
@@ -138,7 +138,7 @@ class Pods:
     # Pods
 
     def place(self, pod, labels, space):
-        """Words for a new address at each start, which the policies know before anything is sent from it."""
+        """Allocate a new address and apply the policies to it before the pod starts. Return the docker arguments."""
         if not self.policies:
             return []
         self.state["given"] += 1
@@ -150,14 +150,14 @@ class Pods:
         return ["--ip", address]
 
     def refused(self):
-        """Connections to pods that the policies refused since the last one was started: address and port."""
+        """Return (address, port) of the connections to pods that were blocked since the last pod start."""
         here = {one["address"] for one in self.state["pods"].values()}
         found = self.policies.refused() if self.policies and self.state["given"] > 2 else set()
-        return {(address, port) for address, port in found if address in here}  # others are of pods that are gone
+        return {(address, port) for address, port in found if address in here}  # ignore deleted pods
 
     def check_refused(self):
-        """The policies allow all that members want of each other."""
-        assert not self.refused(), f"the network policies forget {self.refused()}"
+        """Assert that the policies blocked no traffic between members."""
+        assert not self.refused(), f"the network policies blocked {self.refused()}"
 
     def start(self, pod):
         service = self.set["serviceName"]
@@ -170,20 +170,20 @@ class Pods:
         docker(*words, *self.security(), *self.volumes(pod), "--entrypoint", program, self.state["image"], *arguments)
 
     def stop(self, pod):
-        """As kubelet ends a pod: the hook, the signal, and after the time of grace the end."""
+        """Terminate a pod as kubelet does: preStop hook, SIGTERM, and SIGKILL after the grace period."""
         grace = self.spec["terminationGracePeriodSeconds"]
         begin = time.monotonic()
         docker("exec", pod, *self.container["lifecycle"]["preStop"]["exec"]["command"], check=False)
         left = grace - (time.monotonic() - begin)
-        assert left > 0, "the hook takes all of the time of grace"
+        assert left > 0, "the preStop hook exceeded the grace period"
         docker("stop", "-t", str(int(left)), pod)
         docker("rm", pod)
 
     def probe(self, pod, which):
-        """What a probe of the manifest finds, at the pod's address."""
-        asked = self.container[f"{which}Probe"]["httpGet"]
-        port = next(one["containerPort"] for one in self.container["ports"] if one["name"] == asked["port"])
-        return docker("exec", pod, "wget", "-q", "-O", "/dev/null", f"http://{pod}:{port}{asked['path']}",
+        """Return whether a probe from the manifest succeeds."""
+        request = self.container[f"{which}Probe"]["httpGet"]
+        port = next(one["containerPort"] for one in self.container["ports"] if one["name"] == request["port"])
+        return docker("exec", pod, "wget", "-q", "-O", "/dev/null", f"http://{pod}:{port}{request['path']}",
                       check=False).returncode == 0
 
     def names(self):
@@ -197,7 +197,7 @@ class Pods:
                 time.sleep(0.2)
 
     def remove(self):
-        """All of them, with their volumes."""
+        """Remove all pods and their volumes."""
         for pod in self.names():
             docker("rm", "-f", pod, check=False)
             for mount in self.container["volumeMounts"]:
@@ -213,7 +213,7 @@ class Pods:
             self.stop(pod)
 
     def update(self, **env):
-        """A rolling update: the highest first, the next one when it is ready."""
+        """Perform a rolling update in descending ordinal order, waiting for readiness after each pod."""
         self.state["env"].update(env)
         self.save(self.state)
         for pod in reversed(self.names()):
@@ -223,7 +223,7 @@ class Pods:
 
 
 def change_policies(directory, change):
-    """The changed ones are in force at once."""
+    """Modify the network policies and apply them immediately."""
     pods = Pods(directory, None)
     change(pods.state["policies"])
     pods.save(pods.state)
@@ -232,14 +232,14 @@ def change_policies(directory, change):
         pods.policies.apply(list(pods.state["pods"].values()))
 
 
-def show_policies(pods, whole):
+def show_policies(pods, as_yaml):
     import yaml
     found = [one for one in pods.objects if one["kind"] == "NetworkPolicy"]
-    print(yaml.safe_dump_all(found) if whole else "\n".join(one["metadata"]["name"] for one in found))
+    print(yaml.safe_dump_all(found) if as_yaml else "\n".join(one["metadata"]["name"] for one in found))
 
 
 def kubectl(directory, words):
-    """The commands of scale.sh, and of RB-010."""
+    """Emulate the kubectl commands that scale.sh and RB-010 use."""
     if words == ["apply", "-f", "-"]:
         import yaml
         policy = yaml.safe_load(sys.stdin)
@@ -266,7 +266,7 @@ def kubectl(directory, words):
     elif words[:2] == ["delete", "pvc"]:
         docker("volume", "rm", words[2])
     else:
-        assert words[0] in ("wait", "rollout"), words  # it has come about when scale and set are done
+        assert words[0] in ("wait", "rollout"), words  # nothing to wait for: scale and set are synchronous
 
 
 if __name__ == "__main__":

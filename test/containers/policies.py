@@ -1,11 +1,11 @@
-"""NetworkPolicies as nftables rules on the bridge that joins the pods: what a policy forgets is refused, and noted.
+"""Enforces NetworkPolicies with nftables on the pods' bridge and records blocked connections.
 
     Policies(objects, pid)      the rendered manifests, and a process in the namespace of the bridge
-        .apply(pods)            [{"address", "labels", "space"}, ...]: all that are there, or about to start
-        .refused()              {(address, port), ...}: connections that were refused since then
+        .apply(pods)            [{"address", "labels", "space"}, ...]: all running or starting pods
+        .refused()              {(address, port), ...}: connections blocked since apply()
 
-As in a cluster, a pod that some policy selects may only do what a policy allows. Only the first packet of a TCP
-connection and questions of UDP are looked at, and no ICMP: what becomes of that, networks do differently.
+As in Kubernetes, a pod selected by any policy is limited to explicitly allowed traffic. Only TCP SYN
+packets and UDP requests are filtered. ICMP is not, because network plugins differ in how they treat it.
 """
 
 import json
@@ -44,8 +44,8 @@ table bridge policies {{
 """
 
 
-def fits(selector, labels):
-    """Selectors of the manifests name labels, and nothing else."""
+def matches(selector, labels):
+    """Return whether the labels match a selector. Only matchLabels is supported."""
     assert set(selector) <= {"matchLabels"}, selector
     return all(labels.get(key) == value for key, value in selector.get("matchLabels", {}).items())
 
@@ -53,10 +53,10 @@ def fits(selector, labels):
 def is_peer(peer, pod, space):
     assert set(peer) <= {"podSelector", "namespaceSelector"}, peer
     if "namespaceSelector" in peer:
-        there = fits(peer["namespaceSelector"], {"kubernetes.io/metadata.name": pod["space"]})
+        in_namespace = matches(peer["namespaceSelector"], {"kubernetes.io/metadata.name": pod["space"]})
     else:
-        there = pod["space"] == space
-    return there and fits(peer.get("podSelector", {}), pod["labels"])
+        in_namespace = pod["space"] == space
+    return in_namespace and matches(peer.get("podSelector", {}), pod["labels"])
 
 
 def addresses(pods):
@@ -73,7 +73,7 @@ class Policies:
                               capture_output=True, text=True, check=True, timeout=60).stdout
 
     def allowed(self, policy, direction, selected, pods):
-        """Lines for what one policy lets its pods do, or be asked."""
+        """Yield nftables rules for the ingress or egress that one policy allows."""
         own, other, peers = ("saddr", "daddr", "to") if direction == "egress" else ("daddr", "saddr", "from")
         for rule in policy["spec"].get(direction, []):
             assert set(rule) <= {peers, "ports"}, rule
@@ -93,7 +93,7 @@ class Policies:
             if direction.capitalize() not in policy["spec"]["policyTypes"]:
                 continue
             selected = [pod for pod in pods if pod["space"] == policy["metadata"]["namespace"]
-                        and fits(policy["spec"]["podSelector"], pod["labels"])]
+                        and matches(policy["spec"]["podSelector"], pod["labels"])]
             if selected:
                 lines += self.allowed(policy, direction, selected, pods)
                 bound += [pod for pod in selected if pod not in bound]
@@ -105,6 +105,6 @@ class Policies:
         self.nft("-f", "-", stdin=TABLE.format(leaves=self.chain("egress", pods), arrives=self.chain("ingress", pods)))
 
     def refused(self):
-        told = json.loads(self.nft("-j", "list", "set", "bridge", "policies", "refused"))
-        sets = [one["set"] for one in told["nftables"] if "set" in one]
+        listing = json.loads(self.nft("-j", "list", "set", "bridge", "policies", "refused"))
+        sets = [one["set"] for one in listing["nftables"] if "set" in one]
         return {tuple(one["concat"]) for one in sets[0].get("elem", [])}

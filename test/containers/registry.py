@@ -1,4 +1,4 @@
-"""A package registry for npm with one package, test/mcp/hello: `npx -y hello-mcp` without any network.
+"""An npm registry that serves only test/mcp/hello, so that `npx -y hello-mcp` works offline.
 
     registry.py PORT
 """
@@ -16,31 +16,31 @@ ARCHIVE = "/hello-mcp/-/hello-mcp.tgz"
 
 class Registry(http.server.BaseHTTPRequestHandler):
     with open(os.path.join(PACKAGE, "package.json"), encoding="utf-8") as file:
-        about = json.load(file)
+        manifest = json.load(file)
     archive = subprocess.run(["tar", "-cz", "-C", PACKAGE, "--transform=s/^[.]/package/", "."], check=True,
                              capture_output=True).stdout
 
-    def do_GET(self):  # noqa: N802 (the base class wants this name)
+    def do_GET(self):  # noqa: N802 (overrides the base class)
         if self.path == ARCHIVE:
-            self.answer(200, self.archive)
+            self.respond(200, self.archive)
         elif self.path == "/hello-mcp":
-            self.answer(200, json.dumps(self.description()).encode())
+            self.respond(200, json.dumps(self.description()).encode())
         else:
-            self.answer(404, b"{}")
+            self.respond(404, b"{}")
 
     def description(self):
         dist = {"shasum": hashlib.sha1(self.archive).hexdigest(), "tarball": f"http://{self.headers['Host']}{ARCHIVE}"}
-        version = self.about["version"]
-        return {"name": "hello-mcp", "dist-tags": {"latest": version}, "versions": {version: {**self.about, "dist": dist}}}
+        version = self.manifest["version"]
+        return {"name": "hello-mcp", "dist-tags": {"latest": version}, "versions": {version: {**self.manifest, "dist": dist}}}
 
-    def answer(self, status, body):
+    def respond(self, status, body):
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
     def log_message(self, *_):
-        pass  # only faults are of interest
+        pass  # suppress the access log
 
 
 if __name__ == "__main__":

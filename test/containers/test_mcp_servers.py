@@ -1,6 +1,6 @@
-"""An MCP server that npx fetches, behind three containers of the image with Node.js: deploy/docker/mcp-servers.
+"""Tests deploy/docker/mcp-servers: three Node.js image containers with an upstream fetched by npx.
 
-Their root file systems are read-only and their user is not root. The registry is one of the test's.
+They run as non-root with read-only root file systems. The test provides the npm registry.
 """
 
 import atexit
@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-import boxes as vocabulary
+import boxes as fixture
 from engine import TOP
 from fabric import die_with_parent
 from lab import wait_until
@@ -40,7 +40,7 @@ class Client:
                         if line.lower().startswith("mcp-session-id:")]
 
     def send(self, node, method, **params):
-        """Head and result of a request."""
+        """Send a request and return the response headers and the JSON-RPC result."""
         body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
         headers = [f"{name}: {value}" for name, value in HEADERS.items()] + self.session
         words = [word for header in headers for word in ("-H", f"'{header}'")]
@@ -51,24 +51,24 @@ class Client:
         return head, json.loads(text or "{}").get("result", {})
 
     def call(self, node, tool, **arguments):
-        """What a tool says."""
+        """Call a tool and return its text content."""
         _, result = self.send(node, "tools/call", name=tool, arguments=arguments)
         return " ".join(part.get("text", "") for part in result.get("content", []))
 
 
 def make_image(boxes):
-    """The image with Node.js, on top of the small one of this test."""
+    """Build the Node.js image on top of the base test image."""
     directory = os.path.join(os.path.dirname(boxes.archive), "nodejs")
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "image_nodejs.py"), f"{directory}/root.tar"],
                           capture_output=True, text=True, check=False)
     if "is not installed" in done.stderr:
         raise tap.Skip(done.stderr.strip())
     assert done.returncode == 0, done.stderr
-    boxes.expect(f"tools/image.sh --nodejs '{directory}' {vocabulary.VERSION}")
+    boxes.expect(f"tools/image.sh --nodejs '{directory}' {fixture.VERSION}")
 
 
 def serve_packages(boxes):
-    """Start a registry where the containers' host is; returns its URL."""
+    """Start the npm registry on the container host and return its URL."""
     line = boxes.engine.on_host(f"{sys.executable} {REGISTRY} {REGISTRY_PORT}")
     subprocess.Popen(line.split(), preexec_fn=die_with_parent)
     network = json.loads(boxes.expect(f"docker network inspect {NETWORK}"))[0]
@@ -76,8 +76,8 @@ def serve_packages(boxes):
     return f"http://{found.group(1)}:{REGISTRY_PORT}/"
 
 
-def servers_of(boxes):
-    """A file of servers with one, which npx fetches."""
+def servers_config(boxes):
+    """Return an mcp.json with one upstream that npx fetches."""
     server = {"command": "npx", "args": ["-y", "hello-mcp"], "env": {"npm_config_registry": boxes.registry}}
     return json.dumps({"mcpServers": {"from_npm": server}})
 
@@ -88,51 +88,51 @@ def wait_for_tool(boxes, *names):
 
 
 def test_up(boxes):
-    """three nodes take a file of servers that came after them, and npx fetches what it names"""
+    """three running nodes reload the servers file and fetch the new upstream with npx"""
     make_image(boxes)
-    folder = tempfile.mkdtemp(prefix="erlmcp-servers-")
-    atexit.register(shutil.rmtree, folder)
-    os.chmod(folder, 0o755)
-    path = os.path.join(folder, "mcp.json")
+    directory = tempfile.mkdtemp(prefix="erlmcp-servers-")
+    atexit.register(shutil.rmtree, directory)
+    os.chmod(directory, 0o755)
+    path = os.path.join(directory, "mcp.json")
     with open(path, "w", encoding="utf-8") as file:
         file.write('{"mcpServers": {}}')
-    boxes.settings["MCP_SERVERS"] = folder
+    boxes.settings["MCP_SERVERS"] = directory
     boxes.expect("docker compose up -d")
     boxes.wait_serving()
     boxes.registry = serve_packages(boxes)
     with open(path + ".new", "w", encoding="utf-8") as file:
-        file.write(servers_of(boxes))
+        file.write(servers_config(boxes))
     os.rename(path + ".new", path)
     wait_for_tool(boxes, *NAMES)
 
 
 def test_calls(boxes):
-    """a client calls the server through any node; one process answers, whose user is not root"""
+    """calls through any node reach the same non-root upstream process"""
     client = Client(boxes)
-    said = [client.call(node, "from_npm_hello") for node in (0, 1, 2)]
-    place = re.match("user 10001 at mcp[123], call ", said[0])
-    assert place and said == [f"{place.group(0)}{number}" for number in (1, 2, 3)], said
+    output = [client.call(node, "from_npm_hello") for node in (0, 1, 2)]
+    prefix = re.match("user 10001 at mcp[123], call ", output[0])
+    assert prefix and output == [f"{prefix.group(0)}{number}" for number in (1, 2, 3)], output
     for name in NAMES:
         assert boxes.box(name)["HostConfig"]["ReadonlyRootfs"]
 
 
-def test_a_node_goes(boxes):
-    """with the node away that has its process, a client is served by the others"""
+def test_owner_failure(boxes):
+    """a client fails over when the owner of its upstream process is killed"""
     client = Client(boxes)
-    gone = re.search("mcp([123])", client.call(0, "from_npm_hello"))
-    boxes.expect(f"docker kill {gone.group(0)}")
-    next_one = int(gone.group(1)) % 3
+    owner = re.search("mcp([123])", client.call(0, "from_npm_hello"))
+    boxes.expect(f"docker kill {owner.group(0)}")
+    next_one = int(owner.group(1)) % 3
     wait_until(lambda: "user 10001 at mcp" in client.call(next_one, "from_npm_hello"), 60, "the client is served")
 
 
 def test_in_kubernetes(boxes):
-    """pods of the overlay mcp-servers serve what their map of files names"""
+    """pods of the mcp-servers overlay serve the upstream in their ConfigMap"""
     os.environ.update(boxes.engine.environment)
     docker("rm", "-f", *NAMES)
     with tempfile.TemporaryDirectory(prefix="erlmcp-pods-") as directory:
         os.chmod(directory, 0o755)
-        pods = Pods(directory, "mcp-servers", f"erlmcp:{vocabulary.VERSION}-nodejs", NETWORK)
-        pods.find("ConfigMap", "erlmcp-mcp-servers")["data"]["mcp.json"] = servers_of(boxes)
+        pods = Pods(directory, "mcp-servers", f"erlmcp:{fixture.VERSION}-nodejs", NETWORK)
+        pods.find("ConfigMap", "erlmcp-mcp-servers")["data"]["mcp.json"] = servers_config(boxes)
         try:
             for name in pods.names():
                 pods.start(name)
@@ -143,4 +143,4 @@ def test_in_kubernetes(boxes):
 
 
 if __name__ == "__main__":
-    vocabulary.tell("mcp-servers", NAMES, NETWORK, globals())
+    fixture.tell("mcp-servers", NAMES, NETWORK, globals())

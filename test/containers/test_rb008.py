@@ -1,13 +1,13 @@
-"""RB-008 in real containers, line by line, with the names that it uses.
+"""Runs the RB-008 commands in real containers, with the runbook's container names.
 
-Where a line waits for something by sleeping, the story awaits it instead.
+Where the runbook sleeps, the tests poll for the condition instead.
 """
 
 import os
 import re
 import tarfile
 
-import boxes as vocabulary
+import boxes as fixture
 from lab import wait_until
 
 NAMES = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
@@ -16,7 +16,7 @@ IMAGE_MAX = 40e6
 
 
 def test_image(boxes):
-    """the image is small, its user is not root, and what it needs more it has as file capabilities"""
+    """the image is small, runs as non-root and uses file capabilities instead of setuid"""
     assert os.path.getsize(boxes.archive) < IMAGE_MAX
     size = int(boxes.expect("docker image inspect -f '{{.Size}}' erlmcp:test"))
     assert size < IMAGE_MAX, size
@@ -27,12 +27,12 @@ def test_image(boxes):
     assert capable == {"usr/bin/ping", "usr/sbin/tc"}, capable
     inside = ("id -u; for tool in epmd netstat ping tc erl erlmcp erlmcp-admin sh tini; do "
               "command -v $tool || echo missing; done")
-    said = boxes.expect(f"docker run --rm --entrypoint /bin/sh erlmcp:test -c '{inside}'").split()
-    assert said[0] == "10001" and "missing" not in said and len(said) == 10, said
+    output = boxes.expect(f"docker run --rm --entrypoint /bin/sh erlmcp:test -c '{inside}'").split()
+    assert output[0] == "10001" and "missing" not in output and len(output) == 10, output
 
 
 def test_up(boxes):
-    """docker compose up -d: three containers that form a cluster, and nothing else is called so"""
+    """docker compose up -d starts exactly three erlmcp containers, which form a cluster"""
     code, text = boxes.run("docker compose up -d", ERLANG_COOKIE="")
     assert code != 0 and "ERLANG_COOKIE" in text, text
     boxes.expect("docker compose up -d")
@@ -43,16 +43,16 @@ def test_up(boxes):
 
 
 def test_clients(boxes):
-    """the host reaches each node's HTTP at a port of its own; an MCP session is known at all of them"""
-    ask = "curl -si -X POST -H 'Content-Type: application/json' "
+    """each node has a published HTTP port, and an MCP session works on all of them"""
+    post = "curl -si -X POST -H 'Content-Type: application/json' "
     hello = '{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25",' \
             '"capabilities":{},"clientInfo":{"name":"curl","version":"1"}}}'
     boxes.expect(boxes.engine.on_host("curl -s http://127.0.0.1:8080/health"), '"ready":true')
-    said = boxes.expect(boxes.engine.on_host(f"{ask} http://127.0.0.1:8080/mcp -d '{hello}'"), '"serverInfo"')
-    session = re.search(r"(?i)mcp-session-id: \S+", said).group(0)
+    output = boxes.expect(boxes.engine.on_host(f"{post} http://127.0.0.1:8080/mcp -d '{hello}'"), '"serverInfo"')
+    session = re.search(r"(?i)mcp-session-id: \S+", output).group(0)
     ping = '{"jsonrpc":"2.0","id":2,"method":"ping"}'
     for port in (8080, 8081, 8082):
-        boxes.expect(boxes.engine.on_host(f"{ask} -H '{session}' http://127.0.0.1:{port}/mcp -d '{ping}'"),
+        boxes.expect(boxes.engine.on_host(f"{post} -H '{session}' http://127.0.0.1:{port}/mcp -d '{ping}'"),
                      '"result":{}')
 
 
@@ -75,7 +75,7 @@ def test_detection(boxes):
 
 
 def test_scripts(boxes):
-    """the detection script asks the container, and is the same inside it"""
+    """the detection script works from the host and inside the container"""
     boxes.expect(DETECT, "✅ MAJORITY PARTITION: Continue operations",
                  "This node is part of the majority partition (3 >= 2)")
     boxes.expect("ERLMCP_QUORUM_SIZE=3 \\\nSHUTDOWN_DELAY=1 \\\nFORCE_SHUTDOWN=false \\\n" + DETECT,
@@ -85,7 +85,7 @@ def test_scripts(boxes):
 
 
 def test_partition(boxes):
-    """simulate a network partition: minority noticed, majority continues, rejoin by name"""
+    """in a partition the minority is fenced and the majority continues; the node rejoins at a new address"""
     before = boxes.address("erlmcp-node2")
     boxes.expect("docker network disconnect erlmcp-network erlmcp-node2")
     boxes.await_line('docker logs erlmcp-node2 | grep "MINORITY PARTITION"',
@@ -101,8 +101,8 @@ def test_partition(boxes):
     assert not boxes.address("erlmcp-node2"), "a container without a network has no address"
 
     seen = len(boxes.lines("erlmcp-node2", "Node.*connected"))
-    # Somebody takes the lowest free address, which is the old one, so that it changes; an engine that
-    # gives addresses out in turn has another one anyway. Docker lets nobody choose it on this network.
+    # Force an address change by letting another container take the lowest free address, the old one.
+    # Docker does not allow static addresses on this network. Round-robin engines change it anyway.
     boxes.expect("docker run -d --rm --name bystander --network erlmcp-network "
                  "--entrypoint sleep erlmcp:test 60")
     boxes.expect("docker network connect erlmcp-network erlmcp-node2")
@@ -117,41 +117,41 @@ def test_partition(boxes):
 
 
 def test_crash(boxes):
-    """a node that is killed comes back by itself"""
-    life = boxes.starts("erlmcp-node3")
+    """a killed node restarts automatically"""
+    started_at = boxes.starts("erlmcp-node3")
     boxes.run("docker exec erlmcp-node3 sh -c 'kill -9 $(pidof erlmcp)'")
-    wait_until(lambda: boxes.down("erlmcp-node3") is None and boxes.starts("erlmcp-node3") != life,
-               120, "another life of the container")
+    wait_until(lambda: boxes.down("erlmcp-node3") is None and boxes.starts("erlmcp-node3") != started_at,
+               120, "the container restarts")
     boxes.wait_in_sync()
     boxes.expect("docker ps | grep erlmcp | wc -l", "3\n")
 
 
 def test_stop(boxes):
-    """init:stop() and docker stop end in order, and stay down until docker start"""
+    """init:stop() and docker stop shut down cleanly, and the container stays down until started"""
     boxes.expect("docker exec erlmcp-node3 erlmcp eval 'init:stop().'")
     wait_until(lambda: boxes.down("erlmcp-node3") == 0, 90, "the container is down, with code 0")
     boxes.expect("docker ps -a | grep erlmcp-node3", "Exited (0)")
     boxes.expect("docker start erlmcp-node3")
     boxes.wait_serving()
     boxes.expect("docker stop erlmcp-node2")
-    assert boxes.down("erlmcp-node2") == 0, "SIGTERM reaches the node, which stops in order"
-    assert boxes.lines("erlmcp-node2", "Stopping: SIGTERM"), "the node says why"
+    assert boxes.down("erlmcp-node2") == 0, "SIGTERM reaches the node, which stops cleanly"
+    assert boxes.lines("erlmcp-node2", "Stopping: SIGTERM"), "the node logs the reason"
     assert boxes.down("erlmcp-node3") is None
     boxes.expect("docker compose up -d")
     boxes.wait_in_sync()
 
 
 def test_orphans(boxes):
-    """what a command leaves behind in a container is reaped by its first process"""
+    """PID 1 reaps orphaned processes"""
     boxes.expect("docker exec erlmcp sh -c '(sleep 0.1 &) ; exit 0'")
     wait_until(lambda: "sleep" not in boxes.expect("docker exec erlmcp ps -o stat,comm"), 60,
-               "the orphan is gone, and no zombie")
+               "the orphan is reaped")
     first = boxes.expect("docker exec erlmcp ps -o pid,comm").splitlines()
     assert any(re.match(r" *1 tini", line) for line in first), first
 
 
 def test_minority_shutdown(boxes):
-    """with FORCE_SHUTDOWN=true a minority stops, stays down, and is healed by starting it"""
+    """with FORCE_SHUTDOWN=true a minority node stops, stays down and rejoins when started"""
     forced = {"FORCE_SHUTDOWN": "true", "SHUTDOWN_DELAY": "2"}
     boxes.expect("docker compose up -d erlmcp-node2", **forced)
     boxes.wait_in_sync()
@@ -178,18 +178,18 @@ def test_minority_shutdown(boxes):
 
 
 def shut_down_minority(boxes):
-    """Cut node 2 off and await that it has stopped itself, as RB-008 tells it."""
+    """Partition node 2 and wait until it shuts down as RB-008 describes."""
     before = len(boxes.lines("erlmcp-node2", "."))
     boxes.expect("docker network disconnect erlmcp-network erlmcp-node2")
     wait_until(lambda: boxes.down("erlmcp-node2") == 0, 90, "the minority's container is down")
-    said = "\n".join(boxes.lines("erlmcp-node2", ".")[before:])
+    output = "\n".join(boxes.lines("erlmcp-node2", ".")[before:])
     for words in ("MINORITY PARTITION DETECTED", "Reachable nodes: 1 (need 2 for majority)",
                   "Shutting down minority partition..."):
-        assert words in said, f"no {words!r} in {said}"
+        assert words in output, f"no {words!r} in {output}"
 
 
 def test_no_loop(boxes):
-    """a configuration that cannot work does not loop: the container stays down and says why"""
+    """an invalid configuration is reported and does not cause a restart loop"""
     code, text = boxes.run("docker run --name wrong --restart on-failure "
                            "-e ERLMCP_QUORUM_SIZE=many erlmcp:test")
     assert "ERLMCP_QUORUM_SIZE" in text, text
@@ -199,14 +199,14 @@ def test_no_loop(boxes):
 
 
 def test_health(boxes):
-    """the health check as RB-008 writes it: healthy, unhealthy when cut off, healthy again"""
+    """the RB-008 health check fails during a partition and recovers afterward"""
     check = boxes.box("erlmcp")["Config"]["Healthcheck"]
     second = 10 ** 9
     assert check["Test"] == ["CMD", "/opt/erlmcp/scripts/check-partition.sh"], check
     assert (check["Interval"], check["Timeout"], check["Retries"], check["StartPeriod"]) == (
         30 * second, 10 * second, 3, 60 * second), check
     boxes.await_health("erlmcp", "healthy")
-    if not boxes.engine.is_podman():  # podman's answer to `docker ps` leaves it out
+    if not boxes.engine.is_podman():  # Podman omits health from `docker ps`
         boxes.expect("docker ps | grep erlmcp", "(healthy)")
     boxes.expect("docker exec erlmcp /opt/erlmcp/scripts/check-partition.sh", "healthy: serving")
     boxes.expect("docker network disconnect erlmcp-network erlmcp")
@@ -220,8 +220,8 @@ def test_health(boxes):
     boxes.wait_in_sync()
 
 
-def test_whole(boxes):
-    """in the end every node has all that was acknowledged on any of them, and its port is open"""
+def test_final_consistency(boxes):
+    """after all scenarios, every node is ready and has every acknowledged session"""
     assert len(boxes.sessions) == 4
     boxes.wait_in_sync()
     boxes.expect_sessions()
@@ -230,4 +230,4 @@ def test_whole(boxes):
 
 
 if __name__ == "__main__":
-    vocabulary.tell("rb-008", NAMES, "erlmcp-network", globals())
+    fixture.tell("rb-008", NAMES, "erlmcp-network", globals())

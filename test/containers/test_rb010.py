@@ -1,12 +1,11 @@
-"""RB-010 in real containers, line by line, with the names that it uses: what does not need
-Kubernetes.
+"""Runs the RB-010 commands that do not need Kubernetes in real containers.
 
-Where a line waits for something by sleeping, the story awaits it instead.
+Where the runbook sleeps, the tests poll for the condition instead.
 """
 
 import json
 
-import boxes as vocabulary
+import boxes as fixture
 from lab import wait_until
 
 NAMES = ["erlmcp_node1", "erlmcp_node2", "erlmcp_node3"]
@@ -26,11 +25,11 @@ def test_up(boxes):
     boxes.expect("docker compose up -d")
     boxes.wait_serving()
     boxes.expect("docker ps | grep erlmcp | wc -l", "3\n")
-    said = boxes.expect("docker network inspect erlmcp-net", "172.28.0.0/16", "bridge")
+    output = boxes.expect("docker network inspect erlmcp-net", "172.28.0.0/16", "bridge")
     for name in NAMES:
         assert boxes.address(name).startswith("172.28."), boxes.address(name)
-    if not boxes.engine.is_podman():  # podman does not tell them
-        options = json.loads(said)[0]["Options"]
+    if not boxes.engine.is_podman():  # Podman does not report driver options
+        options = json.loads(output)[0]["Options"]
         assert options["com.docker.network.bridge.name"] == "br-erlmcp", options
     boxes.create_session("erlmcp_node1")
 
@@ -42,14 +41,14 @@ def test_diagnosis(boxes):
     boxes.expect("docker exec erlmcp_node1 epmd -names", "name erlmcp at port 9100")
     boxes.await_name("erlmcp_node1", "erlmcp_node2", "")
     boxes.expect("docker exec erlmcp_node1 ping -c 3 -i 0.2 erlmcp_node2", "3 received")
-    said = boxes.expect(MEMBERS).splitlines()
-    assert said[::2] == [f"=== {name} ===" for name in NAMES], said
-    views = set(said[1::2])
+    output = boxes.expect(MEMBERS).splitlines()
+    assert output[::2] == [f"=== {name} ===" for name in NAMES], output
+    views = set(output[1::2])
     assert views == {"{ok,[erlmcp@erlmcp_node1,erlmcp@erlmcp_node2,erlmcp@erlmcp_node3]}"}, views
 
 
 def test_automatic_healing(boxes):
-    """scenario 1: a container without network is missed, and comes back by itself"""
+    """scenario 1: a disconnected container is detected and rejoins automatically"""
     boxes.expect(COUNTS, "2\n2\n2\n")
     boxes.expect("docker network disconnect erlmcp-net erlmcp_node3")
     boxes.await_line(f"docker exec erlmcp_node1 {ERLMCP} eval 'nodes().'", "[erlmcp@erlmcp_node2]")
@@ -107,15 +106,15 @@ def test_validation(boxes):
 
 
 def test_chaos(boxes):
-    """chaos: tc takes away all that node 1 sends, the node is fenced, and comes back"""
-    said = boxes.expect("docker exec erlmcp_node1 tc qdisc add dev eth0 root netem loss 100%")
-    print(f"# {said.strip() or 'this kernel has netem'}")
+    """chaos: node 1 is fenced while tc drops its outgoing packets, then recovers"""
+    output = boxes.expect("docker exec erlmcp_node1 tc qdisc add dev eth0 root netem loss 100%")
+    print(f"# {output.strip() or 'this kernel has netem'}")
     wait_until(lambda: boxes.state("erlmcp_node1") == "fenced", 90,
-               "the node that nobody hears is fenced")
+               "the isolated node is fenced")
     boxes.await_line(f"docker exec erlmcp_node2 {ERLMCP} eval 'nodes().'", "[erlmcp@erlmcp_node3]")
-    wait_until(lambda: boxes.state("erlmcp_node2") == "degraded", 90, "the others go on")
+    wait_until(lambda: boxes.state("erlmcp_node2") == "degraded", 90, "the majority keeps serving")
     boxes.create_session("erlmcp_node3")
-    boxes.expect("docker exec erlmcp_node1 tc qdisc show dev eth0", "netem" if not said
+    boxes.expect("docker exec erlmcp_node1 tc qdisc show dev eth0", "netem" if not output
                  else "blackhole")
     assert boxes.down("erlmcp_node1") is None
     boxes.expect("docker exec erlmcp_node1 tc qdisc del dev eth0 root")
@@ -125,8 +124,8 @@ def test_chaos(boxes):
     boxes.expect_sessions()
 
 
-def test_tc_is_tc(boxes):
-    """anything else that tc is told is tc's own business"""
+def test_tc_passthrough(boxes):
+    """the tc wrapper passes other commands and errors through unchanged"""
     code, text = boxes.run("docker exec erlmcp_node1 tc qdisc add dev eth9 root netem loss 100%")
     assert code != 0 and "eth9" in text and "blackhole" not in text, text
     boxes.expect("docker exec erlmcp_node1 tc qdisc add dev eth0 root pfifo limit 100")
@@ -135,8 +134,8 @@ def test_tc_is_tc(boxes):
 
 
 def test_capabilities(boxes):
-    """tc and ping work for a user without any capability, by those of their files; nothing else"""
-    # Podman hands the container's capabilities down to every process: take them away first.
+    """tc and ping work through file capabilities alone; a copy of tc is denied"""
+    # Podman passes the container's capabilities to every process, so drop them first.
     bare = ("docker exec erlmcp_node1 setpriv --inh-caps=-cap_12,-cap_13 "
             "--ambient-caps=-cap_12,-cap_13 /usr/bin/dash -c")
     boxes.expect(f"{bare} 'grep CapEff /proc/self/status'", "0000000000000000")
@@ -144,7 +143,7 @@ def test_capabilities(boxes):
     boxes.expect(f"{bare} 'tc qdisc del dev eth0 root'")
     boxes.await_name("erlmcp_node1", "erlmcp_node2", "")
     boxes.expect(f"{bare} 'ping -c 1 erlmcp_node2'", "1 received")
-    # Not in /tmp, from where Docker lets nobody run a program.
+    # Docker mounts /tmp with noexec.
     copy = "/opt/erlmcp/data/tc"
     code, text = boxes.run(f"{bare} 'cp /usr/sbin/tc {copy} && {copy} qdisc add dev eth0 root pfifo'")
     boxes.expect(f"docker exec erlmcp_node1 rm {copy}")
@@ -152,7 +151,7 @@ def test_capabilities(boxes):
 
 
 def test_script(boxes):
-    """the automated testing script passes, on the literal names"""
+    """the automated test script passes with the runbook's container names"""
     boxes.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
                  "Introducing partition...", "Restoring network...", "Test complete",
                  "Before partition: 2", "During partition: 1", "After partition: 2")
@@ -161,4 +160,4 @@ def test_script(boxes):
 
 
 if __name__ == "__main__":
-    vocabulary.tell("rb-010", NAMES, "erlmcp-net", globals())
+    fixture.tell("rb-010", NAMES, "erlmcp-net", globals())

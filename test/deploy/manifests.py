@@ -1,8 +1,7 @@
-"""Kubernetes manifests as Kubernetes would take them: rendered, and compared with its schemas.
+"""Renders the Kubernetes manifests and validates them against the API schemas.
 
-The renderer knows what the kustomizations here use and refuses anything else; where kubectl can render
-them too, a test compares the two. The schemas are those of Debian's python3-kubernetes, which is
-generated from Kubernetes' own description of its API.
+The renderer supports only the kustomize features in use and rejects all others. A test compares it
+with kubectl, if installed. The schemas come from Debian's python3-kubernetes.
 """
 
 import copy
@@ -16,8 +15,8 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 KUBERNETES = os.path.join(TOP, "deploy", "kubernetes")
 DEPTH_MAX = 40
 KNOWN = {"apiVersion", "kind", "namespace", "resources", "configMapGenerator", "patches", "images"}
-# Lists whose entries are known by a name, as Kubernetes merges them; others are replaced.
-NAMED = {"containers": "name", "env": "name", "volumes": "name", "volumeMounts": "mountPath"}
+# Lists that Kubernetes merges by key. Other lists are replaced.
+MERGE_KEYS = {"containers": "name", "env": "name", "volumes": "name", "volumeMounts": "mountPath"}
 MODELS = {"NetworkPolicy": "V1NetworkPolicy", "StatefulSet": "V1StatefulSet",
           "Service": "V1Service", "Namespace": "V1Namespace", "ConfigMap": "V1ConfigMap",
           "ServiceAccount": "V1ServiceAccount", "PodDisruptionBudget": "V1PodDisruptionBudget"}
@@ -36,14 +35,14 @@ def merge(base, patch):
             base.pop(key, None)
         elif isinstance(value, dict) and isinstance(base.get(key), dict):
             merge(base[key], value)
-        elif key in NAMED:
-            merge_list(base.setdefault(key, []), value, NAMED[key])
+        elif key in MERGE_KEYS:
+            merge_list(base.setdefault(key, []), value, MERGE_KEYS[key])
         else:
             base[key] = value
 
 
 def merge_list(base, patch, name):
-    """New entries come first, as kustomize has it."""
+    """Merge lists by key. New entries come first, as in kustomize."""
     known = {one[name]: one for one in base}
     for one in patch:
         if one[name] in known:
@@ -65,7 +64,7 @@ def find(objects, wanted):
 
 
 def set_images(objects, images):
-    """Other tags, and names, of the images of all pods."""
+    """Override image names and tags in all pod templates."""
     for one in objects:
         for container in one.get("spec", {}).get("template", {}).get("spec", {}).get("containers", []):
             name, _, tag = container["image"].rpartition(":")
@@ -79,7 +78,7 @@ def render(directory):
     custom = documents(os.path.join(directory, "kustomization.yaml"))[0]
     unknown = set(custom) - KNOWN
     if unknown:
-        raise ValueError(f"{directory}: {unknown} is not rendered here")
+        raise ValueError(f"{directory}: {unknown} is not supported")
     objects = []
     for name in custom["resources"]:
         path = os.path.normpath(os.path.join(directory, name))
@@ -101,7 +100,7 @@ def render(directory):
 
 
 def faults(value, model, where="", depth=0):
-    """What in a value contradicts the type of this name: a list of sentences."""
+    """Validate a value against the named type and return a list of error messages."""
     if depth > DEPTH_MAX:
         return [f"{where}: nested too deeply"]
     if model == "object":
@@ -109,11 +108,11 @@ def faults(value, model, where="", depth=0):
     if model in SIMPLE:
         good = isinstance(value, SIMPLE[model]) and not (model != "bool" and value in (True, False)
                                                          and isinstance(value, bool))
-        return [] if good else [f"{where}: {value!r} is no {model}"]
+        return [] if good else [f"{where}: {value!r} is not of type {model}"]
     inner = re.match(r"(list|dict)(?:\[|\(str, )(.*)[\])]$", model)
     if inner:
         if not isinstance(value, list if inner.group(1) == "list" else dict):
-            return [f"{where}: {value!r} is no {inner.group(1)}"]
+            return [f"{where}: {value!r} is not of type {inner.group(1)}"]
         parts = enumerate(value) if inner.group(1) == "list" else value.items()
         return [one for key, part in parts
                 for one in faults(part, inner.group(2), f"{where}[{key}]", depth + 1)]
@@ -122,7 +121,7 @@ def faults(value, model, where="", depth=0):
 
 def faults_of_object(value, model, where, depth):
     if not isinstance(value, dict):
-        return [f"{where}: {value!r} is no {model.__name__}"]
+        return [f"{where}: {value!r} is not of type {model.__name__}"]
     names = {shown: name for name, shown in model.attribute_map.items()}
     found = [f"{where}.{key}: {model.__name__} has no such field" for key in value
              if key not in names]
@@ -130,7 +129,7 @@ def faults_of_object(value, model, where, depth):
         found += faults(value[key], model.openapi_types[names[key]], f"{where}.{key}", depth + 1)
     settings = {names[key]: value[key] for key in value if key in names}
     try:
-        model(**settings)  # complains about what is required and missing
+        model(**settings)  # raises if a required field is missing
     except ValueError as why:
         found.append(f"{where}: {why}")
     return found

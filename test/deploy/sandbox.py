@@ -1,8 +1,8 @@
-"""Runs a program under the system calls that a unit of systemd leaves it, without a systemd.
+"""Runs a command under a systemd unit's seccomp restrictions, without systemd.
 
     sandbox.py UNIT [DROP-IN...] -- COMMAND [ARGUMENT...]
 
-Of the settings it takes SystemCallFilter and MemoryDenyWriteExecute, with the meaning of systemd.exec(5), and
+Implements SystemCallFilter and MemoryDenyWriteExecute as in systemd.exec(5), using
 systemd's own sets of system calls.
 """
 
@@ -17,7 +17,7 @@ ALLOW = 0x7fff0000
 REFUSE = 0x00050000 | errno.EPERM
 MASKED_EQUAL = 7
 PROT_WRITE, PROT_EXEC, SHM_EXEC = 2, 4, 0o100000
-# Where a system call says how memory may be used, and what it may not say there.
+# (system call, index of its protection argument, forbidden flags)
 WRITE_EXECUTE = (("mmap", 2, PROT_WRITE | PROT_EXEC), ("mprotect", 2, PROT_EXEC),
                  ("pkey_mprotect", 2, PROT_EXEC), ("shmat", 2, SHM_EXEC))
 
@@ -47,7 +47,7 @@ def calls_of(name):
 
 
 def allowed(found):
-    """The system calls that the filters leave."""
+    """Return the system calls that the filters allow."""
     left = calls_of("@default")
     for name, value in found:
         if name == "SystemCallFilter":
@@ -57,12 +57,12 @@ def allowed(found):
 
 
 def load(library, default, rules):
-    """Have the kernel take a filter: [(action, system call, conditions)]."""
+    """Load a seccomp filter. `rules` is [(action, system call, conditions)]."""
     library.seccomp_init.restype = ctypes.c_void_p
     context = ctypes.c_void_p(library.seccomp_init(ctypes.c_uint32(default)))
     for action, name, conditions in rules:
         number = library.seccomp_syscall_resolve_name(name.encode())
-        if number >= 0:  # else this machine has no such call
+        if number >= 0:  # negative if this architecture lacks the call
             array = (Condition * len(conditions))(*conditions)
             failed = library.seccomp_rule_add_array(context, ctypes.c_uint32(action), number, len(conditions), array)
             assert not failed, (name, failed)

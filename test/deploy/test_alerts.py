@@ -1,4 +1,4 @@
-"""The alerts: valid, told about metrics that exist, each fires when it should and not before."""
+"""Tests that the alert rules are valid, use existing metrics and fire at the right time."""
 
 import glob
 import os
@@ -13,7 +13,7 @@ import yaml
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import tap  # noqa: E402 (the path comes first)
+import tap  # noqa: E402 (needs sys.path)
 
 PROMETHEUS = os.path.join(TOP, "deploy", "prometheus")
 RULES = sorted(glob.glob(os.path.join(PROMETHEUS, "rules", "*.yml")))
@@ -21,7 +21,7 @@ METRICS = os.path.join(TOP, "doc", "reference", "metrics.md")
 A = 'instance="a:8080", job="erlmcp"'
 B = 'instance="b:8080", job="erlmcp"'
 
-# alert: (series with their values each 15 s, when it is quiet still, when it fires, labels of the alert)
+# alert: (series sampled every 15 s, time when not yet firing, time when firing, expected labels)
 CASES = {
     "ErlangNodeDown": ({f'erlang_up{{{A}, node="b"}}': "1 0x20"}, "45s", "2m",
                        {"instance": "a:8080", "node": "b"}),
@@ -97,13 +97,13 @@ def promtool(*words):
 
 
 def expected(rule, labels, series):
-    """The alert as promtool wants to see it; texts are compared by promtool's own templates."""
+    """Return the labels that promtool should expect on the alert."""
     job = {} if "job" in labels or not any("job=" in one for one in series) else {"job": "erlmcp"}
     return {**labels, **job, **rule["labels"]}
 
 
 def case_of(name, rule):
-    """promtool's test of one alert. Its descriptions have figures in them, so those are left out."""
+    """Build the promtool test for an alert. Descriptions are omitted because they contain sample values."""
     series, quiet, fires, labels = CASES[name]
     bare = {key: value for key, value in rule["annotations"].items() if key != "description"}
     return {"interval": "15s",
@@ -122,8 +122,8 @@ def test_rules():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_each():
-    """each alert is quiet at first, and fires when its condition has lasted"""
+def test_alert_timing():
+    """each alert fires only after its condition has held for the configured duration"""
     alerts = rules()
     assert set(CASES) == set(alerts), set(CASES) ^ set(alerts)
     with tempfile.TemporaryDirectory(prefix="erlmcp-alerts-") as directory:
@@ -142,7 +142,7 @@ def test_each():
 
 
 def test_metrics():
-    """alerts speak of metrics that a node has, and name a runbook that is there"""
+    """alerts refer to existing metrics and runbooks"""
     with open(METRICS, encoding="utf-8") as file:
         known = set(re.findall(r"^\| `([a-z_]+)`", file.read(), re.M))
     assert len(known) > 50, known

@@ -1,4 +1,4 @@
-"""The manifests for Kubernetes: valid by its schemas, and allowing exactly what a cluster uses."""
+"""Tests that the Kubernetes manifests match the schemas and allow only the required traffic."""
 
 import glob
 import json
@@ -14,23 +14,23 @@ import yaml
 sys.path.insert(0, os.path.join(manifests.TOP, "test", "lab"))
 sys.path.insert(0, os.path.join(manifests.TOP, "test", "runbook"))
 
-import literate  # noqa: E402 (the path comes first)
+import literate  # noqa: E402 (needs sys.path)
 import tap  # noqa: E402
 
 OVERLAYS = sorted(glob.glob(os.path.join(manifests.KUBERNETES, "overlays", "*")))
-KUBECTL_MIN = (1, 21)  # the first one whose kustomize knows patches and directories as resources
+KUBECTL_MIN = (1, 21)  # first version whose kustomize supports patches and directory resources
 PROD = os.path.join(manifests.KUBERNETES, "overlays", "prod")
 RB010 = os.path.join(literate.RUNBOOKS, "RB-010-network-partition-recovery.md")
 
 
-def the(kind, name, objects=None):
+def find_object(kind, name, objects=None):
     return next(one for one in objects or manifests.render(PROD)
                 if one["kind"] == kind and one["metadata"]["name"] == name)
 
 
 def settings():
-    """The configuration of a node by key, with the settings of the config map."""
-    given = the("ConfigMap", "erlmcp-settings")["data"]
+    """Return the node configuration that results from the ConfigMap, and the ConfigMap data."""
+    given = find_object("ConfigMap", "erlmcp-settings")["data"]
     program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
     done = subprocess.run([program, "config", "--json"], check=True, capture_output=True, text=True,
                           env={**os.environ, **given})
@@ -42,7 +42,7 @@ def value_of(config, key):
 
 
 def port_of(name):
-    container = the("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
+    container = find_object("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
     return next(one["containerPort"] for one in container["ports"] if one["name"] == name)
 
 
@@ -55,18 +55,18 @@ def test_schemas():
             assert not found, (overlay, found)
 
 
-def test_schemas_find():
-    """the comparison with the schemas finds a wrong name, a wrong type and a missing field"""
-    budget = the("PodDisruptionBudget", "erlmcp")
+def test_schemas_reject_invalid():
+    """schema validation detects an unknown field, a wrong type and a missing field"""
+    budget = find_object("PodDisruptionBudget", "erlmcp")
     for change in ({"maxUnavailabel": 1}, {"selector": "app"}, {"selector": {"matchLabels": 1}}):
-        spoilt = {**budget, "spec": {**budget["spec"], **change}}
-        assert manifests.faults(spoilt, "V1PodDisruptionBudget"), change
-    stateful = the("StatefulSet", "erlmcp")
+        invalid = {**budget, "spec": {**budget["spec"], **change}}
+        assert manifests.faults(invalid, "V1PodDisruptionBudget"), change
+    stateful = find_object("StatefulSet", "erlmcp")
     del stateful["spec"]["serviceName"]
     assert manifests.faults(stateful, "V1StatefulSet")
 
 
-def release_of(kubectl):
+def version_of(kubectl):
     """(1, 20) for kubectl 1.20."""
     done = subprocess.run([kubectl, "version", "--client", "-o", "json"], capture_output=True,
                           text=True, check=True)
@@ -79,13 +79,13 @@ def test_kubectl():
     kubectl = shutil.which("kubectl")
     if not kubectl:
         raise tap.Skip("no kubectl here: rendered by test/deploy/manifests.py only")
-    if release_of(kubectl) < KUBECTL_MIN:
+    if version_of(kubectl) < KUBECTL_MIN:
         raise tap.Skip("this kubectl is older than 1.21")
     for overlay in OVERLAYS:
         done = subprocess.run([kubectl, "kustomize", overlay], capture_output=True, text=True,
                               check=False)
         assert done.returncode == 0, done.stderr
-        # References to the map of settings have its digest behind them.
+        # kustomize appends a hash to the name of the settings ConfigMap.
         theirs = list(yaml.safe_load_all(re.sub("(name: erlmcp-settings)-[a-z0-9]{10}$", r"\1", done.stdout, flags=re.M)))
         ours = manifests.render(overlay)
         assert len(theirs) == len(ours)
@@ -94,7 +94,7 @@ def test_kubectl():
 
 
 def allowed(direction):
-    """{(who, protocol, port)} that the policies together allow."""
+    """Return the set of (peer, protocol, port) that the policies allow."""
     found = set()
     for policy in manifests.render(PROD):
         if policy["kind"] != "NetworkPolicy":
@@ -126,8 +126,8 @@ def test_ports():
 
 
 def test_clients():
-    """MCP clients reach members that serve by one name, and are let in without a token"""
-    service = the("Service", "erlmcp")["spec"]
+    """one Service routes MCP clients to ready members, and anonymous access is enabled"""
+    service = find_object("Service", "erlmcp")["spec"]
     assert service["selector"] == {"app": "erlmcp"} and not service.get("publishNotReadyAddresses")
     assert [(one["port"], one["targetPort"]) for one in service["ports"]] == [(8080, "http")]
     assert settings()[0]["values"]["mcp_open"]["value"] is True
@@ -147,8 +147,8 @@ def test_emergency():
 
 def test_names():
     """the pods' names are those of the seed nodes and of RB-010's commands"""
-    stateful = the("StatefulSet", "erlmcp")
-    service = the("Service", stateful["spec"]["serviceName"])
+    stateful = find_object("StatefulSet", "erlmcp")
+    service = find_object("Service", stateful["spec"]["serviceName"])
     assert service["spec"]["clusterIP"] == "None" and service["spec"]["publishNotReadyAddresses"]
     space = stateful["metadata"]["namespace"]
     hosts = [f"erlmcp-{number}.{service['metadata']['name']}.{space}.svc.cluster.local"
@@ -162,12 +162,12 @@ def test_names():
     assert ports == {"epmd": 4369, "distribution": 9100}
 
 
-def test_numbers():
-    """each overlay has as many members as it expects, and as ERLMCP_QUORUM_SIZE says"""
+def test_replica_counts():
+    """each overlay's replica count matches its seed nodes and ERLMCP_QUORUM_SIZE"""
     for overlay in OVERLAYS:
         objects = manifests.render(overlay)
-        replicas = the("StatefulSet", "erlmcp", objects)["spec"]["replicas"]
-        given = the("ConfigMap", "erlmcp-settings", objects)["data"]
+        replicas = find_object("StatefulSet", "erlmcp", objects)["spec"]["replicas"]
+        given = find_object("ConfigMap", "erlmcp-settings", objects)["data"]
         hosts = [f"erlmcp@erlmcp-{number}.erlmcp-prod.erlmcp-prod.svc.cluster.local" for number in range(replicas)]
         assert given["ERLMCP_SEED_NODES"].split(",") == hosts
         assert given["ERLMCP_QUORUM_SIZE"] == str(replicas)
@@ -175,7 +175,7 @@ def test_numbers():
 
 def test_probes():
     """a fenced pod becomes unready, and nothing kills it for being fenced"""
-    container = the("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
+    container = find_object("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
     paths = {name: container[f"{name}Probe"]["httpGet"]["path"]
              for name in ("startup", "liveness", "readiness")}
     assert paths == {"startup": "/livez", "liveness": "/livez", "readiness": "/readyz"}
@@ -183,8 +183,8 @@ def test_probes():
 
 
 def started_with(pod, founders="3"):
-    """What the pod's command would run as, with a pretended node."""
-    container = the("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
+    """Run the pod's command with a stub for erlmcp and return the resulting join mode."""
+    container = find_object("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
     shell, flag, script = container["command"]
     script = script.replace("exec /opt/erlmcp/bin/erlmcp foreground", 'echo "join=$ERLMCP_JOIN"')
     done = subprocess.run([shell, flag, script], capture_output=True, text=True, check=True,
@@ -193,7 +193,7 @@ def started_with(pod, founders="3"):
 
 
 def test_scaling_up():
-    """pods beyond the founders join a cluster and never found one"""
+    """pods added after the initial members join the cluster and never bootstrap one"""
     assert started_with("erlmcp-0") == "join=" and started_with("erlmcp-2") == "join="
     assert started_with("erlmcp-3") == "join=voter" and started_with("erlmcp-10") == "join=voter"
 

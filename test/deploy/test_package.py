@@ -1,6 +1,6 @@
-"""The Debian package: installed, used, removed and purged on a copy of this machine that is thrown away.
+"""Installs, runs, removes and purges the Debian package on a disposable copy of the host.
 
-The copy is an overlay over / in a mount namespace of its own, with a network of its own.
+The copy is an overlay on / in private mount and network namespaces.
 """
 
 import glob
@@ -12,7 +12,7 @@ import tempfile
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import tap  # noqa: E402 (the path comes first)
+import tap  # noqa: E402 (needs sys.path)
 
 STEP_MAX_S = 400
 
@@ -89,7 +89,7 @@ test ! -e /etc/erlmcp/erlmcp.env && test ! -e /var/log/erlmcp && test -d /var/li
 
 
 def test_package():
-    """the package installs, its node serves as its own user, and nothing of an operator's is deleted"""
+    """the package installs and runs as its own user; removal keeps settings and data, and purge keeps data"""
     reason = why_not()
     if reason:
         raise tap.Skip(reason)

@@ -1,8 +1,7 @@
-"""Our unit under a real systemd, which is process 1 of a copy of this machine that is thrown away.
+"""Tests the packaged unit under a real systemd, running as PID 1 of a disposable copy of the host.
 
-The copy is an overlay over / in namespaces of its own, with a control group and a network of its own.
-Of this machine's units it starts none: a target of ours wants the journal and a script, whose end is
-the end of process 1. The node is that of the package, with the package's unit.
+The copy is an overlay on / with private namespaces and its own cgroup. No host units are started:
+a test target runs only the journal and a script, and systemd exits when the script does.
 """
 
 import os
@@ -13,18 +12,18 @@ import tempfile
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import tap  # noqa: E402 (the path comes first)
+import tap  # noqa: E402 (needs sys.path)
 from test_package import package, why_not  # noqa: E402
 
-STORY_MAX_S = 400
+TIMEOUT_S = 400
 
-# What process 1 is told to start.
+# Units that systemd starts.
 TARGET = """\
 [Unit]
 DefaultDependencies=no
 Wants=systemd-journald.service story.service
 """
-STORY = f"""\
+SCENARIO_UNIT = f"""\
 [Unit]
 DefaultDependencies=no
 After=systemd-journald.service
@@ -35,10 +34,10 @@ Type=oneshot
 ExecStart=/bin/bash -e -o pipefail /story/script
 StandardOutput=append:/story/said
 StandardError=append:/story/said
-TimeoutStartSec={STORY_MAX_S}
+TimeoutStartSec={TIMEOUT_S}
 """
 
-# Outside: the copy, and a control group that is removed again.
+# Runs outside the container: creates the overlay and a temporary cgroup.
 OUTSIDE = r"""
 set -e
 mount --make-rprivate /
@@ -62,7 +61,7 @@ done
 exit $code
 """
 
-# Inside: what a container's process 1 expects to find, and nothing of this machine that it could set.
+# Runs inside the container: creates the mounts systemd needs, with host settings read-only.
 INSIDE = r"""
 set -e
 cd "$1"
@@ -94,8 +93,8 @@ exec env -i container=erlmcp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd --system --unit=story.target --show-status=0
 """
 
-# The manager is less patient than by our unit, so that the story is short; all else is as installed.
-LIFE = r"""
+# The watchdog timeout is shortened to speed up the test. Everything else is as installed.
+LIFECYCLE_SCRIPT = r"""
 trap 'systemctl status erlmcp; journalctl -q -o cat -n 20' ERR
 await() { # a condition
     for _ in $(seq 900); do
@@ -162,7 +161,7 @@ dpkg --no-triggers -P erlmcp
 now purged
 test ! -e /etc/systemd/system/multi-user.target.wants/erlmcp.service && echo not enabled
 """
-WANTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
+EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
           "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
           "etc/erlmcp/written: Read-only file system", "after the watchdog: 1",
           "after a kill: 1", "told: inactive 0", "stopped: inactive 0", "wrong: failed 78", "purged: inactive", "not enabled")
@@ -178,7 +177,7 @@ def read(path):
         return file.read()
 
 
-def why_not_here():
+def skip_reason():
     reason = why_not()
     if not reason and not os.path.exists("/lib/systemd/systemd"):
         reason = "no systemd here"
@@ -190,33 +189,33 @@ def why_not_here():
     return reason
 
 
-def life():
-    """What the story says, and the exit code of process 1."""
+def run_lifecycle():
+    """Run the lifecycle script. Return the exit code of PID 1 and the script's output."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-process-one-") as directory:
-        story = os.path.join(directory, "story")
-        os.makedirs(story)
-        os.rename(package(os.path.join(directory, "out")), os.path.join(story, "erlmcp.deb"))
-        for name, text in (("story.target", TARGET), ("story.service", STORY), ("script", LIFE)):
-            write(os.path.join(story, name), text)
+        scenario = os.path.join(directory, "story")
+        os.makedirs(scenario)
+        os.rename(package(os.path.join(directory, "out")), os.path.join(scenario, "erlmcp.deb"))
+        for name, text in (("story.target", TARGET), ("story.service", SCENARIO_UNIT), ("script", LIFECYCLE_SCRIPT)):
+            write(os.path.join(scenario, name), text)
         copy = os.path.join(directory, "copy")
         os.makedirs(copy)
         done = subprocess.run(["unshare", "--mount", "--net", "bash", "-c", OUTSIDE, "outside",
-                               copy, story, str(STORY_MAX_S), INSIDE], stdin=subprocess.DEVNULL,
+                               copy, scenario, str(TIMEOUT_S), INSIDE], stdin=subprocess.DEVNULL,
                               capture_output=True, text=True, check=False)
-        said = os.path.join(story, "said")
-        text = read(said) if os.path.exists(said) else ""
+        output = os.path.join(scenario, "said")
+        text = read(output) if os.path.exists(output) else ""
     return done.returncode, text + done.stderr
 
 
-def test_life():
-    """a node under systemd: ready, sandboxed, watched, started again, told to stop, removed"""
-    reason = why_not_here()
+def test_lifecycle():
+    """under systemd: readiness, sandboxing, watchdog, restart, stop and purge"""
+    reason = skip_reason()
     if reason:
         raise tap.Skip(reason)
-    code, text = life()
+    code, text = run_lifecycle()
     assert code == 0, text
     lines = iter(text.splitlines())
-    for wanted in WANTED:
+    for wanted in EXPECTED:
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
 
 

@@ -1,4 +1,4 @@
-"""A real Prometheus watches a lab cluster: alerts over a cut, and every panel of the dashboards."""
+"""Monitors a lab cluster with a real Prometheus to test partition alerts and all dashboard panels."""
 
 import glob
 import json
@@ -12,19 +12,19 @@ import urllib.parse
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import fabric  # noqa: E402 (the path comes first)
+import fabric  # noqa: E402 (needs sys.path)
 import tap  # noqa: E402
 from lab import Lab, boottime, wait_until  # noqa: E402
 
 RULES = os.path.join(TOP, "deploy", "prometheus", "rules", "*.yml")
 DASHBOARDS = sorted(glob.glob(os.path.join(TOP, "deploy", "grafana", "*.json")))
 HTTP_PORT = 8080
-FOR_S = 30  # RB-010: SplitBrainDetected lasts that long before it fires
+FOR_S = 30  # the `for` duration of SplitBrainDetected in RB-010
 NOTICE_MAX_S = 90  # detection, a scrape, an evaluation take seconds; a busy machine takes longer
 VARIABLES = {"$job": ".*", "$instance": ".*", "$__rate_interval": "30s"}
 
 
-class Watch:
+class MonitoredCluster:
     """A cluster, and a Prometheus on the observer's host that scrapes it each second."""
 
     def __init__(self):
@@ -72,11 +72,11 @@ class Watch:
                                         f"--storage.tsdb.path={directory}/data",
                                         "--web.listen-address=127.0.0.1:9090"),
                 stdout=log, stderr=log, preexec_fn=fabric.die_with_parent)
-        wait_until(lambda: len(self.ask("up == 1")) == len(targets), NOTICE_MAX_S,
+        wait_until(lambda: len(self.query("up == 1")) == len(targets), NOTICE_MAX_S,
                    "all nodes are scraped")
 
     def get(self, path):
-        """An answer of Prometheus; {} when it does not answer."""
+        """Return a Prometheus API response, or {} if there is none."""
         text = self.lab.fabric.on(0, "curl", "-s", "-m", "5", "http://127.0.0.1:9090" + path,
                                   check=False)
         try:
@@ -84,15 +84,15 @@ class Watch:
         except ValueError:
             return {}
 
-    def ask(self, expression):
+    def query(self, expression):
         """The values of an expression now: [(labels, value)]."""
-        answer = self.get("/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
-        assert answer.get("status") in ("success", None), (expression, answer)
-        result = answer.get("data", {}).get("result", [])
+        response = self.get("/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
+        assert response.get("status") in ("success", None), (expression, response)
+        result = response.get("data", {}).get("result", [])
         return [(one["metric"], float(one["value"][1])) for one in result]
 
     def alerts(self, name):
-        """The states in which an alert is: pending, firing; none: quiet."""
+        """Return the set of an alert's states (pending, firing), empty if it is inactive."""
         found = self.get("/api/v1/alerts").get("data", {}).get("alerts", [])
         return {one["state"] for one in found if one["labels"]["alertname"] == name}
 
@@ -109,52 +109,52 @@ def expressions():
                     yield os.path.basename(path), panel["title"], text
 
 
-def use(lab):
-    """Work of each kind, so that there is something to see."""
+def generate_traffic(lab):
+    """Run reads and writes on every node to populate the metrics."""
     for node in lab.nodes:
         node.insist("{ok, Id} = erlmcp_session:create(watched), "
                   "ok = erlmcp_session:put(Id, key, value), erlmcp_session:get(Id, key).")
 
 
-def check_dashboards(watch):
-    """Every panel has data: numbers, not gaps."""
+def check_dashboards(monitor):
+    """Assert that every panel query returns a value other than NaN."""
     found = list(expressions())
     assert len(found) > 40, len(found)
 
-    def without():
+    def empty_panels():
         return [(where, title, text) for where, title, text in found
-                if all(math.isnan(value) for _, value in watch.ask(text))]
-    use(watch.lab)
+                if all(math.isnan(value) for _, value in monitor.query(text))]
+    generate_traffic(monitor.lab)
     try:
-        wait_until(lambda: not without(), NOTICE_MAX_S)
+        wait_until(lambda: not empty_panels(), NOTICE_MAX_S)
     except AssertionError:
-        raise AssertionError(f"no data for {without()}") from None
+        raise AssertionError(f"no data for {empty_panels()}") from None
 
 
 def test_incident():
-    """a cut fires SplitBrainDetected after its 30 s, the heal resolves it, and all panels show it"""
-    with Watch() as watch:
-        victim = watch.lab.leader()
-        wait_until(lambda: not watch.alerts("SplitBrainDetected"), NOTICE_MAX_S, "all is quiet")
-        watch.lab.isolate(victim)
+    """a partition fires SplitBrainDetected after 30 s, healing resolves it, and all panels have data"""
+    with MonitoredCluster() as monitor:
+        victim = monitor.lab.leader()
+        wait_until(lambda: not monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S, "no alert")
+        monitor.lab.isolate(victim)
         since = boottime()
-        wait_until(lambda: watch.alerts("SplitBrainDetected"), NOTICE_MAX_S, "the alert is pending")
-        wait_until(lambda: "firing" in watch.alerts("SplitBrainDetected"), FOR_S + NOTICE_MAX_S,
+        wait_until(lambda: monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S, "the alert is pending")
+        wait_until(lambda: "firing" in monitor.alerts("SplitBrainDetected"), FOR_S + NOTICE_MAX_S,
                    "the alert fires")
-        assert boottime() - since >= FOR_S - 1, "it fired before it may"
-        wait_until(lambda: watch.ask("erlmcp_fenced == 1") and watch.ask("erlang_up == 0"),
-                   NOTICE_MAX_S, "fenced, and lost")
-        wait_until(lambda: "firing" in watch.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S,
+        assert boottime() - since >= FOR_S - 1, "the alert fired too early"
+        wait_until(lambda: monitor.query("erlmcp_fenced == 1") and monitor.query("erlang_up == 0"),
+                   NOTICE_MAX_S, "the node is fenced and unreachable")
+        wait_until(lambda: "firing" in monitor.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S,
                    "the fenced node is reported")
-        watch.lab.heal()
-        wait_until(lambda: not watch.alerts("SplitBrainDetected"), NOTICE_MAX_S + FOR_S,
+        monitor.lab.heal()
+        wait_until(lambda: not monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S + FOR_S,
                    "the alert is resolved")
-        wait_until(lambda: not watch.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S, "so is the other")
-        check_dashboards(watch)
+        wait_until(lambda: not monitor.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S, "ErlmcpNodeFenced is resolved")
+        check_dashboards(monitor)
 
 
 def test_dashboards():
-    """the dashboards are those of tools/dashboards.py"""
+    """the dashboards match the output of tools/dashboards.py"""
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "dashboards.py"), "--check"],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

@@ -1,4 +1,4 @@
-"""What a release says of itself: its changes, and in THIRD_PARTY.md whose libraries and programs are in it."""
+"""Tests that the changelog and THIRD_PARTY.md match the contents of the release."""
 
 import os
 import re
@@ -8,12 +8,12 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 sys.path.insert(0, os.path.join(TOP, "tools"))
 
-import image  # noqa: E402 (the path comes first)
+import image  # noqa: E402 (needs sys.path)
 import tap  # noqa: E402
 
 BUILD = os.environ["LAB_BUILD"]
 OURS = [os.path.join(BUILD, "src", "cmd", name) for name in ("erlmcp", "erlmcp-admin", "epmd", "erl")]
-# Those of sanitizers are in no release.
+# Sanitizer runtime libraries are not part of a release.
 SANITIZERS = {"libasan", "libubsan", "libtsan", "libstdc++", "libgcc_s"}
 
 
@@ -28,7 +28,7 @@ def listed():
 
 
 def name_of(path):
-    """/lib/libyaml-0.so.2 -> libyaml-0; the loader has its machine in its name."""
+    """/lib/libyaml-0.so.2 -> libyaml-0; also strips the architecture from the loader's name."""
     return re.sub(r"^(ld-linux).*", r"\1", os.path.basename(path).split(".so")[0])
 
 
@@ -40,7 +40,7 @@ def test_shared():
 
 
 def test_static():
-    """each library of others that becomes a part of our programs is listed"""
+    """each statically linked third-party library is listed"""
     parts = {os.path.basename(path)[:-len(".a")]
              for path in re.findall(r"\s(/\S+/lib\w+\.a)\s", read(BUILD, "build.ninja"))}
     assert "libei" in parts, parts
@@ -48,7 +48,7 @@ def test_static():
 
 
 def test_image():
-    """each program of others in the image is listed, with its libraries"""
+    """each third-party program in the image is listed, with its libraries"""
     try:
         programs = [image.find_program(name) for name in image.PROGRAMS]
     except image.Missing as why:
@@ -58,7 +58,7 @@ def test_image():
 
 
 def test_version():
-    """this version stands first in CHANGELOG.md, and with its state's version in doc/operations/upgrading.md"""
+    """the current version is first in CHANGELOG.md and listed in doc/operations/upgrading.md"""
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
     assert re.findall(r"^## (\S+)", read("CHANGELOG.md"), re.MULTILINE)[0] == version
     assert f"\n| {version} | " in read("doc", "operations", "upgrading.md")

@@ -1,4 +1,4 @@
-"""deploy/kubernetes/scale.sh with real nodes behind a pretended kubectl: pods are hosts of the lab."""
+"""Tests deploy/kubernetes/scale.sh with a fake kubectl that maps pods to lab nodes."""
 
 import os
 import subprocess
@@ -8,7 +8,7 @@ import tempfile
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import fabric  # noqa: E402 (the path comes first)
+import fabric  # noqa: E402 (needs sys.path)
 import tap  # noqa: E402
 from lab import Lab  # noqa: E402
 
@@ -17,12 +17,12 @@ SCALE = os.path.join(TOP, "deploy", "kubernetes", "scale.sh")
 
 
 def names_of_pods(lab):
-    """erlmcp-admin's answers, with the hosts' addresses as names of pods."""
+    """Map lab node names to the node names they would have in pods."""
     return {node.name: f"erlmcp@erlmcp-{number}.x" for number, node in enumerate(lab.nodes)}
 
 
 def kubectl(lab, directory):
-    """A kubectl whose pods are the lab's nodes, three of which belong to the set at first."""
+    """Write a fake kubectl backed by the lab's nodes, initially with three replicas."""
     there = " ".join(f"-e 's/{name}/{pod}/g'" for name, pod in names_of_pods(lab).items())
     back = " ".join(f"-e 's/{pod}/{name}/g'" for name, pod in names_of_pods(lab).items())
     script = f"""#!/bin/sh
@@ -58,7 +58,7 @@ def scale(directory, wanted):
 
 
 def test_down():
-    """a pod leaves the cluster before it is taken away, and what the cluster refuses is not scaled"""
+    """a pod leaves the cluster before it is deleted, and a rejected removal prevents scaling"""
     if fabric.why_no_namespaces():
         raise tap.Skip("network namespaces are not allowed here")
     with Lab(3) as lab:
@@ -72,7 +72,7 @@ def test_down():
             code, text, calls = scale(directory, "2")
             if code == 0:
                 break
-            lab.wait_all_see_all(timeout=60)  # leadership moved on a busy machine: order it again
+            lab.wait_all_see_all(timeout=60)  # leadership can change under load; retry
             os.remove(os.path.join(directory, "calls"))
         assert code == 0 and "2 members" in text, text
         verbs = [call.split()[0] for call in calls if "cluster status" not in call]
@@ -85,7 +85,7 @@ def test_down():
 
 
 def test_up():
-    """a new pod is awaited until it votes"""
+    """scaling up waits until the new pod is a voter"""
     with tempfile.TemporaryDirectory(prefix="erlmcp-scale-") as directory:
         path = os.path.join(directory, "kubectl")
         with open(path, "w", encoding="utf-8") as file:
@@ -113,7 +113,7 @@ esac
 
 
 def test_usage():
-    """a number that makes no sense is refused with the usage"""
+    """an invalid member count is rejected with a usage message"""
     for wrong in ("", "0", "12", "many"):
         done = subprocess.run(["sh", SCALE, wrong], capture_output=True, text=True, check=False)
         assert done.returncode == 64 and "usage" in done.stderr, wrong

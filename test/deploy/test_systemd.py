@@ -1,4 +1,4 @@
-"""The unit for systemd: accepted by its own checker, and a node that tells a manager what it should."""
+"""Tests the systemd unit and the node's sd_notify messages."""
 
 import os
 import queue
@@ -14,7 +14,7 @@ import threading
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
-import tap  # noqa: E402 (the path comes first)
+import tap  # noqa: E402 (needs sys.path)
 
 UNIT = os.path.join(TOP, "deploy", "systemd", "erlmcp.service")
 DROP_IN = os.path.join(TOP, "deploy", "systemd", "erlmcp-minority-stays-down.conf")
@@ -22,9 +22,9 @@ SERVERS = os.path.join(TOP, "deploy", "systemd", "erlmcp-mcp-servers.conf")
 HELLO = os.path.join(TOP, "test", "mcp", "hello", "index.js")
 SANDBOX = os.path.join(TOP, "test", "deploy", "sandbox.py")
 CODES = os.path.join(TOP, "doc", "reference", "commands.md")
-PATIENCE_S = 90
+TIMEOUT_S = 90
 SHORT_WATCHDOG_US = 200000
-LEFT_OVER_MAX = 100  # messages that were under way
+IN_FLIGHT_MAX = 100  # messages sent before the node was paused
 
 
 def text_of(path):
@@ -53,7 +53,7 @@ def test_unit():
 
 
 def test_exit_codes():
-    """the codes that a unit does not restart are those that the reference gives for them"""
+    """the exit codes that prevent a restart match the reference documentation"""
     codes = text_of(CODES)
     assert re.search(r"^RestartPreventExitStatus=77 78$", text_of(UNIT), re.M)
     assert re.search(r"^RestartPreventExitStatus=76 77 78$", text_of(DROP_IN), re.M)
@@ -62,12 +62,12 @@ def test_exit_codes():
 
 
 def test_start_limit():
-    """a node whose disk is full is started again and again; one that crashes at once is not"""
+    """the start limit stops a crash loop, but not restarts caused by a full disk"""
     unit = text_of(UNIT)
     seconds = {word: int(re.search(rf"^{word}=(\d+)$", unit, re.M).group(1))
                for word in ("StartLimitIntervalSec", "StartLimitBurst", "RestartSec", "TimeoutStopSec")}
     after = re.search(r"^ExecStopPost=/bin/sh -c '(.*)'$", unit, re.M).group(1).replace("$$", "$")
-    # Told, not slept.
+    # Stub out sleep so that it prints the duration.
     slept = {code: subprocess.run(["sh", "-c", "sleep() { echo $1; }; " + after], text=True, check=True,
                                   env={**os.environ, "EXIT_STATUS": code}, capture_output=True).stdout
              for code in ("0", "70", "74", "ABRT")}
@@ -79,7 +79,7 @@ def test_start_limit():
 
 
 def serve_sandboxed(directory, *units):
-    """What `erlmcp serve` with a server for Node.js says of it, with the system calls that these units leave."""
+    """Run `erlmcp serve` under the units' seccomp filters. Return its log line about a Node.js upstream."""
     serve = subprocess.Popen(
         [sys.executable, SANDBOX, *units, "--", os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp"), "serve",
          "--", "node", HELLO], text=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
@@ -88,7 +88,7 @@ def serve_sandboxed(directory, *units):
         return next(line for line in serve.stderr if re.search("MCP server .*(tool|exited|ended)", line))
     finally:
         serve.terminate()
-        serve.wait(PATIENCE_S)
+        serve.wait(TIMEOUT_S)
 
 
 def test_mcp_servers():
@@ -102,14 +102,14 @@ def test_mcp_servers():
 
 
 class Manager:
-    """A service manager's socket, and a node that was told of it."""
+    """A fake service manager: a notification socket and a node that reports to it."""
 
     def __init__(self, directory):
         path = os.path.join(directory, "notify")
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(path)
-        self.said = queue.Queue()
-        # Read at once: a socket whose queue is full takes no more, and the node does not wait for it.
+        self.messages = queue.Queue()
+        # Read continuously, because the node drops notifications if the socket queue is full.
         threading.Thread(target=self.listen, daemon=True).start()
         program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
         ports = {"ERL_EPMD_PORT": "24369", "ERLMCP_DIST_LISTEN_MIN": "29100",
@@ -123,20 +123,20 @@ class Manager:
     def listen(self):
         try:
             while True:
-                self.said.put(self.socket.recv(4096).decode())
+                self.messages.put(self.socket.recv(4096).decode())
         except OSError:
             pass  # closed
 
     def until(self, wanted):
-        """Await a message that begins so."""
-        while not self.said.get(timeout=PATIENCE_S).startswith(wanted):
+        """Wait for a message with this prefix."""
+        while not self.messages.get(timeout=TIMEOUT_S).startswith(wanted):
             pass
 
-    def silence(self):
-        """Is nothing said for several beats' time, once what was under way has come?"""
+    def is_silent(self):
+        """Drain in-flight messages and return whether none follows for five watchdog intervals."""
         try:
-            for _ in range(LEFT_OVER_MAX):
-                self.said.get(timeout=SHORT_WATCHDOG_US * 5 / 1e6)
+            for _ in range(IN_FLIGHT_MAX):
+                self.messages.get(timeout=SHORT_WATCHDOG_US * 5 / 1e6)
             return False
         except queue.Empty:
             return True
@@ -144,13 +144,13 @@ class Manager:
     def close(self):
         self.node.send_signal(signal.SIGCONT)
         self.node.terminate()
-        self.node.wait(PATIENCE_S)
+        self.node.wait(TIMEOUT_S)
         self.socket.shutdown(socket.SHUT_RDWR)
         self.socket.close()
 
 
 def test_notify():
-    """a node says ready, its state, that it lives, and that it stops; one that hangs says nothing"""
+    """a node sends READY, STATUS, WATCHDOG and STOPPING, and nothing while it is paused"""
     with tempfile.TemporaryDirectory(prefix="erlmcp-notify-") as directory:
         manager = Manager(directory)
         try:
@@ -158,12 +158,12 @@ def test_notify():
             manager.until("STATUS=serving: ")
             manager.until("WATCHDOG=1")
             manager.node.send_signal(signal.SIGSTOP)
-            assert manager.silence()
+            assert manager.is_silent()
             manager.node.send_signal(signal.SIGCONT)
             manager.until("WATCHDOG=1")
             manager.node.terminate()
             manager.until("STOPPING=1")
-            assert manager.node.wait(PATIENCE_S) == 0
+            assert manager.node.wait(TIMEOUT_S) == 0
         finally:
             manager.close()
 

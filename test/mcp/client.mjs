@@ -1,21 +1,21 @@
-// An official client, as the lab's tests drive it: client.mjs VERSION URL, then a line of JSON for each
-// call on standard input, {"name": TOOL, "arguments": {...}}, or for a question of a tool, {"answer": {...}};
-// {"cancel": ID} cancels a call, {"list": true} tells the names of all tools. A line for each event on standard output.
-// VERSION: v1, v2 or old, the packages of package.json; sse: old, by the transport of 2024-11-05; modern: v2
-// without a session, where it can; pinned: v2 with 2026-07-28 only.
-// Instead of a URL: a program to be started, and its arguments.
+// Official SDK client driven by the lab tests. Usage: client.mjs VERSION {URL | COMMAND [ARGUMENT...]}
+// Reads JSON lines from stdin: {"name": TOOL, "arguments": {...}} calls a tool, {"answer": {...}} responds to an
+// elicitation, {"cancel": ID} cancels a call, and {"list": true} lists the tools. Prints one JSON line per event.
+// VERSION: v1, v2 or old select an SDK from package.json; sse is old with the 2024-11-05 transport;
+// modern is v2, sessionless if possible; pinned is v2 restricted to 2026-07-28.
+// With COMMAND, the client starts it and uses the stdio transport.
 import { createInterface } from "node:readline";
 
 const [version, ...target] = process.argv.slice(2);
 const packages = { v1: "@modelcontextprotocol/sdk/client", old: "old-sdk/client", sse: "old-sdk/client" };
 const old = version in packages;
-const say = (event) => console.log(JSON.stringify({ ...event, at: Date.now() }));
+const emit = (event) => console.log(JSON.stringify({ ...event, at: Date.now() }));
 
 const stops = new Map();
 let answer;
 
-function ask(request) {
-  say({ question: request.params.message });
+function onElicitation(request) {
+  emit({ question: request.params.message });
   return new Promise((resolve) => { answer = resolve; });
 }
 
@@ -35,27 +35,27 @@ async function connect() {
   const { Client } = await import(old ? `${packages[version]}/index.js` : "@modelcontextprotocol/client");
   const mode = { modern: "auto", pinned: { pin: "2026-07-28" } }[version];
   const options = mode ? { versionNegotiation: { mode } } : {};
-  const made = new Client({ name: `test-${version}`, version: "1" }, { capabilities: { elicitation: {} }, ...options });
-  if (old) made.setRequestHandler((await import(packages[version].replace("/client", "/types.js"))).ElicitRequestSchema, ask);
-  else made.setRequestHandler("elicitation/create", ask);
-  const way = await transport();
-  await made.connect(way);
-  say({ session: way.sessionId ?? null });
-  return made;
+  const client = new Client({ name: `test-${version}`, version: "1" }, { capabilities: { elicitation: {} }, ...options });
+  if (old) client.setRequestHandler((await import(packages[version].replace("/client", "/types.js"))).ElicitRequestSchema, onElicitation);
+  else client.setRequestHandler("elicitation/create", onElicitation);
+  const channel = await transport();
+  await client.connect(channel);
+  emit({ session: channel.sessionId ?? null });
+  return client;
 }
 
 async function call(client, request) {
-  const onprogress = (progress) => say({ call: request.id, progress: progress.progress });
+  const onprogress = (progress) => emit({ call: request.id, progress: progress.progress });
   const stop = new AbortController();
   const options = { onprogress, timeout: 60000, signal: stop.signal };
   stops.set(request.id, stop);
-  const asked = { name: request.name, arguments: request.arguments };
+  const params = { name: request.name, arguments: request.arguments };
   try {
-    const result = await (old ? client.callTool(asked, undefined, options)
-      : client.callTool(asked, options));
-    say({ call: request.id, result });
+    const result = await (old ? client.callTool(params, undefined, options)
+      : client.callTool(params, options));
+    emit({ call: request.id, result });
   } catch (error) {
-    say({ call: request.id, error: String(error) });
+    emit({ call: request.id, error: String(error) });
   }
 }
 
@@ -64,7 +64,7 @@ const calls = [];
 for await (const line of createInterface({ input: process.stdin })) {
   const request = JSON.parse(line);
   if (request.answer) answer(request.answer);
-  else if (request.list) say({ tools: (await client.listTools()).tools.map((tool) => tool.name) });
+  else if (request.list) emit({ tools: (await client.listTools()).tools.map((tool) => tool.name) });
   else if (request.cancel) stops.get(request.cancel).abort("not wanted");
   else calls.push(call(client, request));
 }

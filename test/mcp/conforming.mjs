@@ -1,4 +1,4 @@
-// A server made with the official SDK that has what the conformance suite of 2025-11-25 wants to find:
+// Official SDK server that provides the fixtures of the 2025-11-25 conformance suite. Usage:
 // conforming.mjs stdio, or conforming.mjs PORT for Streamable HTTP with a session for each client.
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
@@ -88,7 +88,7 @@ function read(uri) {
   throw new types.McpError(-32002, "Resource not found");
 }
 
-// The entries of fixtures.json, without what only erlmcp knows.
+// Return the entries of fixtures.json without their erlmcp-specific fields.
 function listed(entries, key, known) {
   return Object.entries(entries).filter(([name]) => !known || name in known)
     .map(([name, { title, description, inputSchema, annotations, mimeType, arguments: args }]) => ({

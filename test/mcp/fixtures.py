@@ -1,7 +1,7 @@
-"""What the official conformance suite wants to find: fixtures.py NAME, a program as fixtures.json names it.
+"""Fixtures for the official conformance suite. fixtures.json runs them as `fixtures.py NAME`.
 
-Arguments come on standard input; progress, messages and questions go to standard error as lines of
-JSON, the answer to a question comes as a line of standard input.
+Arguments and input responses are read from stdin. Progress, log messages and input requests are
+written to stderr. Both use JSON lines.
 """
 
 import json
@@ -11,22 +11,22 @@ import time
 # One red pixel; a tenth of a second of silence.
 PNG = ("iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC")
 WAV = "UklGRiYAAABXQVZFZm10IBAAAAABAAEAQB8AAEAfAAABAAgAZGF0YQIAAACAgA=="
-STEP_S = 0.05  # as the suite wants it
+STEP_S = 0.05  # required by the suite
 
 
-def say(**line):
+def emit(**line):
     print(json.dumps(line), file=sys.stderr, flush=True)
 
 
 def ask(method, params):
-    """The client's answer; None: it cannot give one."""
-    say(ask=method, params=params)
+    """Send an input request. Return the response, or None if the client cannot provide one."""
+    emit(ask=method, params=params)
     return json.loads(sys.stdin.readline())
 
 
-def ask_all(**questions):
-    """The answers under the same names."""
-    say(ask=questions)
+def request_inputs(**requests):
+    """Send several input requests and return the responses under the same keys."""
+    emit(ask=requests)
     return json.loads(sys.stdin.readline())
 
 
@@ -71,14 +71,14 @@ def logging(_):
     for number, message in enumerate(("Tool execution started", "Tool processing data",
                                       "Tool execution completed")):
         time.sleep(STEP_S if number else 0)
-        say(log=message, level="info")
+        emit(log=message, level="info")
     return content(text("Logged three messages."))
 
 
 def progress(_):
     for done in (0, 50, 100):
         time.sleep(STEP_S if done else 0)
-        say(progress=done, total=100)
+        emit(progress=done, total=100)
     return content(text("Done."))
 
 
@@ -133,43 +133,43 @@ def template(arguments):
 
 
 def name(_):
-    answers = ask_all(user_name=form("What is your name?", name={"type": "string"}))
+    answers = request_inputs(user_name=form("What is your name?", name={"type": "string"}))
     return content(text(f"Hello, {(answers['user_name'] or {}).get('content', {}).get('name')}!"))
 
 
 def capital(_):
-    answers = ask_all(capital_question=sample("What is the capital of France?", 100))
+    answers = request_inputs(capital_question=sample("What is the capital of France?", 100))
     return content(text(json.dumps(answers["capital_question"])))
 
 
 def roots(_):
-    return content(text(json.dumps(ask_all(client_roots=ROOTS)["client_roots"])))
+    return content(text(json.dumps(request_inputs(client_roots=ROOTS)["client_roots"])))
 
 
 def confirm(_):
-    answers = ask_all(confirm=form("Please confirm", ok={"type": "boolean"}))
+    answers = request_inputs(confirm=form("Please confirm", ok={"type": "boolean"}))
     return content(text(f"state-ok: {json.dumps(answers['confirm'])}"))
 
 
 def several(_):
-    return content(text(json.dumps(ask_all(
+    return content(text(json.dumps(request_inputs(
         user_name=form("What is your name?", name={"type": "string"}),
         greeting=sample("Generate a greeting", 50), client_roots=ROOTS))))
 
 
 def rounds(_):
-    first = ask_all(step1=form("Step 1: What is your name?", name={"type": "string"}))
-    second = ask_all(step2=form("Step 2: What is your favorite color?", color={"type": "string"}))
+    first = request_inputs(step1=form("Step 1: What is your name?", name={"type": "string"}))
+    second = request_inputs(step2=form("Step 2: What is your favorite color?", color={"type": "string"}))
     return content(text(json.dumps([first, second])))
 
 
 def prompt(_):
-    answers = ask_all(user_context=form("What context should the prompt use?", context={"type": "string"}))
+    answers = request_inputs(user_context=form("What context should the prompt use?", context={"type": "string"}))
     return messages(text(f"Context: {json.dumps(answers['user_context'])}"))
 
 
 def changed(what):
-    say(changed=what)
+    emit(changed=what)
     return content(text("Told."))
 
 
@@ -179,18 +179,18 @@ def slow(arguments):
 
 
 def delete(arguments):
-    answers = ask_all(confirm=form(f"Delete {arguments['filename']}?", ok={"type": "boolean"}))
+    answers = request_inputs(confirm=form(f"Delete {arguments['filename']}?", ok={"type": "boolean"}))
     return content(text(json.dumps(answers)))
 
 
 def two(_):
-    return content(text(json.dumps(ask_all(one=form("One?", a={"type": "string"}),
+    return content(text(json.dumps(request_inputs(one=form("One?", a={"type": "string"}),
                                            two=form("Two?", b={"type": "string"})))))
 
 
 def name_then_task(_):
-    answers = ask_all(user_name=form("What is your name?", name={"type": "string"}))
-    say(later=True)
+    answers = request_inputs(user_name=form("What is your name?", name={"type": "string"}))
+    emit(later=True)
     time.sleep(1)
     return content(text(json.dumps(answers)))
 
@@ -200,7 +200,7 @@ def fail(_):
     return failed("This job failed.")
 
 
-WORK = {
+HANDLERS = {
     "greet": lambda a: content(text(f"Hello, {a['name']}!")), "slow": slow, "delete": delete, "two": two,
     "name-then-task": name_then_task,
     "fail": fail, "protocol-error": lambda _: {"error": {"code": -32603, "message": "It cannot be done."}},
@@ -225,4 +225,4 @@ WORK = {
     "schema": lambda a: content(text(json.dumps(a))),
 }
 
-print(json.dumps(WORK[sys.argv[1]](json.loads(sys.stdin.readline()))))
+print(json.dumps(HANDLERS[sys.argv[1]](json.loads(sys.stdin.readline()))))

@@ -1,6 +1,7 @@
-// Official clients that call tools without a pause, until standard input ends: load.mjs URL CLIENTS [FILE]. Every other one is
-// of the second SDK, and has no session. The file has calls and what they are answered: [{"params": ..., "result": ...}, ...]. Then one line of JSON: how many calls, and each error that a client saw.
-// --negotiate lets the second SDK fall back to a session. --no-elicitation leaves out the tool that prompts.
+// Load generator: load.mjs URL CLIENTS [FILE]. Official SDK clients call tools until stdin closes.
+// Every second client uses SDK v2 and is sessionless. Prints call counts and errors as one JSON line.
+// FILE lists calls and their expected results: [{"params": ..., "result": ...}, ...].
+// --negotiate lets SDK v2 fall back to a session. --no-elicitation leaves out the tool that prompts.
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual, parseArgs } from "node:util";
 import { ElicitRequestSchema } from "@modelcontextprotocol/sdk/types.js";
@@ -13,8 +14,8 @@ const { values: flags, positionals: [url, clients, file] } = parseArgs({
 const mode = flags.negotiate ? "auto" : { pin: "2026-07-28" };
 const known = file ? JSON.parse(readFileSync(file)) : null;
 const counts = { known: 0, anew: 0, slow: 0, write: 0, greet: 0, unknown: 0, longest: 0, errors: [], failed: [] };
-let over = false;
-process.stdin.on("end", () => { over = true; }).resume();
+let stopping = false;
+process.stdin.on("end", () => { stopping = true; }).resume();
 
 async function connect(number) {
   const info = { name: `load-${number}`, version: "1" };
@@ -26,37 +27,37 @@ async function connect(number) {
     () => ({ action: "accept", content: { name: "load" } }));
   await client.connect(modern ? new Transport2(new URL(url)) : new StreamableHTTPClientTransport(new URL(url)));
   const options = { timeout: 20000 };
-  return { client, ask: (call) => (modern ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
+  return { client, callTool: (call) => (modern ? client.callTool(call, options) : client.callTool(call, undefined, options)) };
 }
 
-// Its first result after a server began anew has a note at the end.
-function compare({ params, result }, told) {
-  if (told.content.at(-1)?.text?.startsWith("Note: the server")) {
-    told.content.pop();
+// The first result after an upstream restart ends with a note, which is not compared.
+function compare({ params, result }, actual) {
+  if (actual.content.at(-1)?.text?.startsWith("Note: the server")) {
+    actual.content.pop();
     counts.anew++;
   }
-  if (isDeepStrictEqual(told.content, result.content)) counts.known++;
-  else counts.errors.push(`${JSON.stringify(params)}: ${JSON.stringify(told).slice(0, 400)}`);
+  if (isDeepStrictEqual(actual.content, result.content)) counts.known++;
+  else counts.errors.push(`${JSON.stringify(params)}: ${JSON.stringify(actual).slice(0, 400)}`);
 }
 
 async function work(number) {
-  let { client, ask } = await connect(number);
-  for (let i = 0; !over; i++) {
+  let { client, callTool } = await connect(number);
+  for (let i = 0; !stopping; i++) {
     const name = ["write", "slow", flags["no-elicitation"] ? "slow" : "greet", "slow"][(i + (number >> 1)) % 4];
     const line = `${number}-${i}`;
     const since = Date.now();
     try {
       if (i % 5 === 4) {
         await client.close();
-        ({ client, ask } = await connect(number));
+        ({ client, callTool } = await connect(number));
       }
       if (known) {
         const call = known[(i * 7 + number) % known.length];
-        compare(call, await ask(call.params));
+        compare(call, await callTool(call.params));
         counts.longest = Math.max(counts.longest, Date.now() - since);
         continue;
       }
-      const result = await ask({ name, arguments: { steps: 1 + (i + number) % 4, line: name === "write" ? line : undefined } });
+      const result = await callTool({ name, arguments: { steps: 1 + (i + number) % 4, line: name === "write" ? line : undefined } });
       counts[name]++;
       if (result.isError && result.content[0].text.startsWith("Outcome unknown")) counts.unknown++;
       else if (result.content[0].text !== (name === "greet" ? "Hello, load" : "done")) counts.errors.push(`${name} of ${number}: ${result.content[0].text}`);

@@ -1,12 +1,12 @@
-// A server of 2026-07-28, made with the official SDK: modern.mjs [PORT [stateless]]; without a port on standard input and output.
-// It refuses older clients, or has no sessions for them.
+// Official SDK server for MCP 2026-07-28. Usage: modern.mjs [PORT [stateless]]. Uses stdio without PORT.
+// It rejects older clients, or with `stateless` serves them without sessions.
 import { createServer } from "node:http";
 import { McpServer, acceptedContent, createMcpHandler, inputRequired } from "@modelcontextprotocol/server";
 import { serveStdio } from "@modelcontextprotocol/server/stdio";
 import { z } from "zod";
 
 const [port, legacy = "reject"] = process.argv.slice(2);
-const text = (said) => ({ content: [{ type: "text", text: said }] });
+const text = (value) => ({ content: [{ type: "text", text: value }] });
 const annotations = { readOnlyHint: true };
 
 function make() {
@@ -28,13 +28,13 @@ function make() {
 async function answer(handler, request, response) {
   const parts = [];
   for await (const part of request) parts.push(part);
-  const gone = new AbortController();
-  response.on("close", () => gone.abort());
+  const closed = new AbortController();
+  response.on("close", () => closed.abort());
   const { method, headers, url } = request;
   const body = parts.length ? Buffer.concat(parts) : undefined;
-  const answered = await handler.fetch(new Request(`http://localhost${url}`, { method, headers, body, signal: gone.signal }));
-  response.writeHead(answered.status, Object.fromEntries(answered.headers));
-  for await (const part of answered.body ?? []) response.write(part);
+  const result = await handler.fetch(new Request(`http://localhost${url}`, { method, headers, body, signal: closed.signal }));
+  response.writeHead(result.status, Object.fromEntries(result.headers));
+  for await (const part of result.body ?? []) response.write(part);
   response.end();
 }
 

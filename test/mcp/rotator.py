@@ -1,8 +1,8 @@
-"""An HTTP proxy that sends each request to another server: no two of a client meet the same node.
+"""Round-robin HTTP proxy that sends consecutive requests to different nodes.
 
     rotator.py HOST:PORT SERVER:PORT...
 
-Says on which port it listens.
+Prints its listening port.
 """
 
 import asyncio
@@ -13,41 +13,41 @@ CHUNK = 1 << 16
 
 
 class Rotator:
-    """Answers end with their connection, so a client opens one for each request."""
+    """Closes the connection after each response, so every request is balanced separately."""
 
     def __init__(self, address, servers):
         self.host, port = address.rsplit(":", 1)
         self.port = int(port)
         self.servers = [server.rsplit(":", 1) for server in servers]
-        self.turn = 0
+        self.counter = 0
 
     async def connect(self):
-        """To the next one that there is."""
+        """Connect to the next reachable server."""
         for _ in self.servers:
-            self.turn += 1
+            self.counter += 1
             try:
-                return await asyncio.open_connection(*self.servers[self.turn % len(self.servers)])
+                return await asyncio.open_connection(*self.servers[self.counter % len(self.servers)])
             except OSError:
                 continue
-        raise OSError("no server is there")
+        raise OSError("no server is reachable")
 
     async def relay(self, reader, writer):
-        head = await reader.readuntil(b"\r\n\r\n")
-        length = re.search(rb"(?im)^content-length: *(\d+)", head)
+        headers = await reader.readuntil(b"\r\n\r\n")
+        length = re.search(rb"(?im)^content-length: *(\d+)", headers)
         body = await reader.readexactly(int(length.group(1))) if length else b""
-        head = re.sub(rb"(?im)^connection:.*\r\n", b"", head)
-        far_reader, far_writer = await self.connect()
-        far_writer.write(head[:-2] + b"Connection: close\r\n\r\n" + body)
-        gone = asyncio.ensure_future(reader.read(1))
+        headers = re.sub(rb"(?im)^connection:.*\r\n", b"", headers)
+        backend_reader, backend_writer = await self.connect()
+        backend_writer.write(headers[:-2] + b"Connection: close\r\n\r\n" + body)
+        client_closed = asyncio.ensure_future(reader.read(1))
         while True:
-            data = asyncio.ensure_future(far_reader.read(CHUNK))
-            await asyncio.wait({data, gone}, return_when=asyncio.FIRST_COMPLETED)
+            data = asyncio.ensure_future(backend_reader.read(CHUNK))
+            await asyncio.wait({data, client_closed}, return_when=asyncio.FIRST_COMPLETED)
             if not data.done() or not data.result():
                 break
             writer.write(data.result())
             await writer.drain()
-        gone.cancel()
-        far_writer.close()
+        client_closed.cancel()
+        backend_writer.close()
 
     async def serve(self, reader, writer):
         try:

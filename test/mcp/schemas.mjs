@@ -1,4 +1,4 @@
-// Schemas and values from a seed, with what ajv says of them: schemas.mjs COUNT SEED, a line of JSON each.
+// Prints random schemas and values with Ajv's validation result as JSON lines. Usage: schemas.mjs COUNT SEED
 import Ajv from "ajv/dist/2020.js";
 
 let state = BigInt(process.argv[3] ?? 1);
@@ -42,17 +42,17 @@ function schema(depth) {
     dependentRequired: () => ({ a: ["b"] }), dependentSchemas: () => ({ b: inner() }), allOf: some,
     anyOf: some, oneOf: some, not: inner, if: inner, then: inner, else: inner,
   };
-  const made = {};
-  for (let i = 1 + random(4); i > 0; i--) { const rule = pick(Object.keys(rules)); made[rule] = rules[rule](); }
-  return made;
+  const generated = {};
+  for (let i = 1 + random(4); i > 0; i--) { const rule = pick(Object.keys(rules)); generated[rule] = rules[rule](); }
+  return generated;
 }
 
 const ajv = new Ajv({ strict: false, unicodeRegExp: true, validateFormats: false });
 for (let left = Number(process.argv[2] ?? 100); left > 0; left--) {
-  const made = schema(3);
-  const check = ajv.compile(made);
+  const generated = schema(3);
+  const check = ajv.compile(generated);
   for (let i = 0; i < 5; i++) {
     const checked = value(3);
-    console.log(JSON.stringify({ schema: made, value: checked, valid: check(checked) }));
+    console.log(JSON.stringify({ schema: generated, value: checked, valid: check(checked) }));
   }
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Our schemas beside ajv's: schemas.sh PROGRAM [COUNT [SEED]]
+# Compares the JSON Schema validator with Ajv. Usage: schemas.sh PROGRAM [COUNT [SEED]]
 program=$(realpath "$1")
 cd "$(dirname "$0")" || exit 1
 for node in node_modules/node-linux-*/bin/node; do

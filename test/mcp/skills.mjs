@@ -1,5 +1,5 @@
-// An official client that reads skills: skills.mjs URL [VERSION], which is a protocol version without sessions.
-// It reads every file of every skill, checks it against what it was told before, and says what it read.
+// Official SDK client for skills. Usage: skills.mjs URL [VERSION], where VERSION is a sessionless protocol version.
+// Reads every file of every skill, verifies it against the skill's listing and prints it.
 import { Client, StreamableHTTPClientTransport } from "@modelcontextprotocol/client";
 import { SkillsClient } from "@modelcontextprotocol/client/ext/skills";
 

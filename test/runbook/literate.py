@@ -1,21 +1,21 @@
-"""The runbooks as programs: their command blocks, and what must come out.
+"""Parses the runbooks into executable command blocks and their expected output.
 
-A block of shell in doc/runbooks has a comment in front of it:
+Each shell block in doc/runbooks is preceded by a directive:
 
     <!-- run RB-010.ping given=healthy -->          is run, and must end with exit code 0
     <!-- pods RB-010.kubectl-ping -->              the same, in pods: test/containers/test_pods.py
-    <!-- covered RB-010.kubectl: why not here -->   cannot be run in the tests; the reason says what stands in
+    <!-- covered RB-010.kubectl: why not here -->   cannot be run in the tests; the reason names the substitute test
 
-    given=healthy            all nodes serve and are in step (the test makes it so before)
-    given=cut:NODE[,NODE]    these are off the network, and it was noticed
+    given=healthy            all nodes are serving and in sync (the test sets this up)
+    given=cut:NODE[,NODE]    these nodes are disconnected, and the others have detected it
     given=stopped:NODE[...]  these containers are stopped
-    given=as-left            as the block before left it
-    exit=N                   another exit code
-    within=SECONDS           what is awaited comes about in this time on a machine that is not busy; the
-                             block is repeated until it comes out right
-    stop-after=SECONDS       it would go on for ever
+    given=as-left            the state left by the previous block
+    exit=N                   the expected exit code
+    within=SECONDS           the result is expected within this time on an idle machine; the
+                             block is retried until it passes
+    stop-after=SECONDS       time limit for a command that does not exit
 
-A block of text behind it is what must come out: these lines in this order, each somewhere within a
+A following text block gives the expected output. Its lines must appear in order, each within a
 line of the output; … stands for anything.
 """
 
@@ -31,11 +31,11 @@ SETTINGS = {"given", "exit", "within", "stop-after"}
 
 
 class Wrong(Exception):
-    """A runbook that cannot be read: says file, line and rule."""
+    """A runbook syntax error. The message gives the location and the violated rule."""
 
 
 class Block:
-    """Some lines of shell, in which state to run them, and what must come out."""
+    """A shell script with its initial state and expected result."""
 
     def __init__(self, where, name):
         self.where = where
@@ -63,46 +63,46 @@ class Block:
         return float(self.settings.get("stop-after", "0"))
 
     def misfit(self, code, output):
-        """What is wrong with this outcome, or None."""
+        """Describe how the result differs from the expected one, or return None if it matches."""
         if code != self.exit_code:
             return f"exit code {code}, not {self.exit_code}"
         lines = iter(output.splitlines())
         for wanted in self.expected:
-            if not any(fits(wanted, line) for line in lines):
+            if not any(matches(wanted, line) for line in lines):
                 return f"no line with {wanted!r} (in this order)"
         return None
 
 
-def fits(wanted, line):
+def matches(wanted, line):
     pattern = ".*".join(re.escape(part) for part in wanted.strip().split("…"))
     return re.search(pattern, line) is not None
 
 
-def fill(block, kind, rest):
-    """Take the words of the comment in front of a block."""
+def parse_directive(block, kind, rest):
+    """Apply the arguments of a directive to its block."""
     if kind == "covered":
         block.why_not = rest.strip()
         if not block.why_not:
-            raise Wrong(f"{block.where}: say why {block.name} is not run")
+            raise Wrong(f"{block.where}: missing reason why {block.name} is not run")
         return
     block.in_pods = kind == "pods"
     for word in rest.split():
         key, _, value = word.partition("=")
         if key not in SETTINGS or not value:
-            raise Wrong(f"{block.where}: {word!r} is none of {sorted(SETTINGS)}")
+            raise Wrong(f"{block.where}: {word!r} is not one of {sorted(SETTINGS)}")
         block.settings[key] = value
 
 
-def fenced(lines, at, where):
-    """The lines of a fenced block that begins at this index, and the index behind it."""
+def read_code_block(lines, at, where):
+    """Return the lines of the code block that starts at index `at`, and the index after it."""
     for end in range(at + 1, min(len(lines), at + SHELL_MAX)):
         if lines[end].rstrip() == "```":
             return lines[at + 1:end], end + 1
-    raise Wrong(f"{where}: the block has no end")
+    raise Wrong(f"{where}: unterminated code block")
 
 
 def blocks_of(path):
-    """All blocks of a runbook in their order; Wrong when a block of shell has no comment."""
+    """Return a runbook's blocks in order. Raises if a shell block has no directive."""
     with open(path, encoding="utf-8") as file:
         lines = file.read().splitlines()
     found, pending, at = [], None, 0
@@ -111,20 +111,20 @@ def blocks_of(path):
         comment = COMMENT.match(lines[at])
         if comment:
             pending = Block(where, comment.group(2))
-            fill(pending, comment.group(1), comment.group(3))
+            parse_directive(pending, comment.group(1), comment.group(3))
             at += 1
         elif lines[at].startswith("```bash"):
             if pending is None:
-                raise Wrong(f"{where}: commands without a comment that says how they are run")
-            body, at = fenced(lines, at, where)
+                raise Wrong(f"{where}: shell block without a run, pods or covered directive")
+            body, at = read_code_block(lines, at, where)
             pending.script = "\n".join(body)
             found.append(pending)
             pending = None
         elif lines[at].startswith("```text") and found:
-            body, at = fenced(lines, at, where)
+            body, at = read_code_block(lines, at, where)
             found[-1].expected = body
         elif lines[at].startswith("```"):
-            _, at = fenced(lines, at, where)
+            _, at = read_code_block(lines, at, where)
         else:
             at += 1
     if pending is not None:
@@ -133,21 +133,21 @@ def blocks_of(path):
 
 
 def runbooks():
-    """{name of a runbook's file: its blocks}, README and the table apart."""
+    """Return {file name: blocks} for all runbooks."""
     names = sorted(name for name in os.listdir(RUNBOOKS)
                    if name.endswith(".md") and name not in ("README.md", "coverage.md"))
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
 
 
 def words(text):
-    """Commands as one line: layout, comments and continued lines do not count."""
+    """Normalize a script to one line without comments, continuations or extra whitespace."""
     text = re.sub(r"\\\n", " ", text)
     kept = [line for line in text.splitlines() if not line.strip().startswith("#")]
     return " ".join(" ".join(kept).split())
 
 
-def whole(command):
-    """Does this text hold complete commands: no open quotation, loop, or document?"""
+def is_complete(command):
+    """Return whether the text has no unterminated quote, loop or here-document."""
     bare = re.sub(r"\\.", "", command)
     if bare.count('"') % 2 or re.sub(r'"[^"]*"', "", bare).count("'") % 2:
         return False
@@ -160,22 +160,22 @@ def whole(command):
 
 
 def commands_of(script):
-    """The single commands of a block of shell, each as it is written, comments apart."""
+    """Split a shell block into verbatim commands, omitting comments."""
     found, pending = [], ""
     for line in script.splitlines():
         if not pending and (not line.strip() or line.startswith("#")):
             continue
         pending += line + "\n"
-        if whole(pending):
+        if is_complete(pending):
             found.append(pending.rstrip("\n"))
             pending = ""
     if pending:
-        raise Wrong(f"a command without an end: {pending}")
+        raise Wrong(f"unterminated command: {pending}")
     return found
 
 
 def commands_of_specification(path):
-    """[(runbook/line, section, command)] of all blocks of shell in a specification."""
+    """Return [(runbook/line, section, command)] for all shell blocks in a specification."""
     with open(path, encoding="utf-8") as file:
         lines = file.read().splitlines()
     runbook = re.match(r"RB-\d+", os.path.basename(path)).group(0)
@@ -186,7 +186,7 @@ def commands_of_specification(path):
         if not lines[at].startswith("```"):
             at += 1
             continue
-        body, end = fenced(lines, at, f"{path}:{at + 1}")
+        body, end = read_code_block(lines, at, f"{path}:{at + 1}")
         if lines[at].startswith("```bash"):
             script = "\n".join(body)
             if script.startswith("#!"):
@@ -198,27 +198,27 @@ def commands_of_specification(path):
 
 
 def anchors(path):
-    """The names that a document's headings can be linked by."""
+    """Return the link anchors of a document's headings."""
     with open(path, encoding="utf-8") as file:
         headings = re.findall(r"^#+ (.*)$", file.read(), re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def named_sections():
-    """{(runbook, section)}: what the programs' texts send an operator to, as "RB-010, Health Checks"."""
+    """Return {(runbook, section)} for references in the source, such as "RB-010, Health Checks"."""
     found = set()
     for where, _, names in os.walk(os.path.join(TOP, "src")):
         for name in names:
             if name.endswith((".c", ".h")):
                 with open(os.path.join(where, name), encoding="utf-8") as file:
-                    # Strings that are broken over lines are one.
+                    # Join adjacent string literals.
                     text = re.sub(r'"[\s\\]*"', "", file.read())
                 found |= set(re.findall(r"(RB-\d{3}), ((?!RB-)[A-Z][A-Za-z0-9: -]*[A-Za-z])", text))
     return found
 
 
 def missing_sections():
-    """Of named_sections(), those that no runbook has as a heading (or as its beginning)."""
+    """Return the referenced sections that are not a prefix of any heading in their runbook."""
     headings = {}
     for name in os.listdir(RUNBOOKS):
         with open(os.path.join(RUNBOOKS, name), encoding="utf-8") as file:
@@ -229,7 +229,7 @@ def missing_sections():
 
 
 def broken_links():
-    """[(document, link)] of the links between our documents that lead nowhere."""
+    """Return [(document, link)] for broken internal documentation links."""
     found = []
     documents = [os.path.join(where, name) for where, _, names in os.walk(os.path.join(TOP, "doc"))
                  for name in names if name.endswith(".md")] + [os.path.join(TOP, "README.md")]

@@ -1,6 +1,6 @@
-"""Puts a deployment in containers into the state that a block of a runbook is given.
+"""Puts a container deployment into the initial state that a runbook block requires.
 
-Everything goes through docker, as an operator would do it; what is awaited is the nodes' own verdict.
+Uses only docker commands, as an operator would, and waits for the nodes to report the state.
 """
 
 import json
@@ -11,14 +11,14 @@ NOTICE_MAX_S = 90
 
 
 class NotReached(Exception):
-    """A state that did not come about in time: says what was seen last."""
+    """A state was not reached in time. The message includes the last observation."""
 
 
-def await_true(question, seconds, what):
-    """Ask until it says yes; the answer may be a text that tells why not."""
+def await_true(predicate, seconds, what):
+    """Poll until the predicate returns True. Any other value is used as the failure reason."""
     end = time.monotonic() + seconds
     while True:
-        answer = question()
+        answer = predicate()
         if answer is True:
             return
         if time.monotonic() > end:
@@ -35,7 +35,7 @@ class States:
         self.network = network
 
     def reach(self, given):
-        """Make the deployment so."""
+        """Bring the deployment into the given state."""
         kind, _, names = given.partition(":")
         chosen = [name for name in names.split(",") if name]
         unknown = [name for name in chosen if name not in self.containers]
@@ -45,7 +45,7 @@ class States:
             return
         self.healthy()
         if kind == "cut":
-            self.cut(chosen)
+            self.partition(chosen)
         elif kind == "stopped":
             for name in chosen:
                 self.must(f"docker stop {name}")
@@ -56,7 +56,7 @@ class States:
             raise NotReached(f"{command}: exit code {code}: {output.strip()}")
 
     def status(self, name):
-        """The verdict of a node as a dictionary; empty when it does not answer."""
+        """Return a node's cluster status, or {} if it does not respond."""
         _, output = self.shell(f"docker exec {name} erlmcp-admin cluster status --json")
         line = next((one for one in output.splitlines() if one.startswith("{")), "{}")
         try:
@@ -73,32 +73,32 @@ class States:
         return any(one == self.network for one in networks or {})
 
     def healthy(self):
-        """All run, are connected, serve, see each other, and nobody is behind."""
-        if self.all_well() is not True:
+        """Ensure that all nodes are running, connected, serving and caught up."""
+        if self.check_health() is not True:
             self.must("docker compose up -d")
             for name in self.containers:
                 if not self.attached(name):
                     self.must(f"docker network connect {self.network} {name}")
-        await_true(self.all_well, SETTLE_MAX_S, "healthy")
+        await_true(self.check_health, SETTLE_MAX_S, "healthy")
 
-    def all_well(self):
+    def check_health(self):
         for name in self.containers:
             status = self.status(name)
             if not status.get("serving") or status.get("reachable") != len(self.containers):
                 return f"{name}: {status.get('why', 'no answer')}"
             behind = [one["name"] for one in status["members"] if (one.get("lag") or 0) > 256]
             if behind:
-                return f"{name}: behind are {behind}"
+                return f"{name}: lagging members: {behind}"
         return True
 
-    def cut(self, chosen):
+    def partition(self, chosen):
         for name in chosen:
             self.must(f"docker network disconnect {self.network} {name}")
         others = [name for name in self.containers if name not in chosen]
 
-        def noticed():
+        def detected():
             for name in others:
                 if self.status(name).get("reachable") != len(others):
                     return f"{name} still sees more than {len(others)}"
             return True
-        await_true(noticed, NOTICE_MAX_S, f"{chosen} lost from sight")
+        await_true(detected, NOTICE_MAX_S, f"{chosen} unreachable")

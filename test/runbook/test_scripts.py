@@ -1,6 +1,6 @@
-"""The scripts of the runbooks, word for word, with a pretended node and a pretended docker.
+"""Tests the exact output of the runbook scripts with a fake node and a fake docker.
 
-What they do with real nodes on real networks is told in test/lab.
+test/lab covers their behavior with real nodes and networks.
 """
 
 import json
@@ -28,11 +28,10 @@ CONTINUES = ("✅ MAJORITY PARTITION: Continue operations\n"
              "This node is part of the majority partition (2 >= 2)\n")
 
 
-class World:
-    """A directory of programs that a script finds in place of the real ones.
+class FakeHost:
+    """A directory of stub commands that replace the real ones.
 
-    The n-th question about the status gets the n-th answer, the last one for ever.
-    """
+    The nth status request gets the nth response. The last response repeats."""
 
     def __init__(self, *answers, indent=None, local=True, docker=True):
         self.directory = tempfile.TemporaryDirectory(prefix="erlmcp-scripts-")
@@ -74,19 +73,19 @@ class World:
             return ""
 
 
-def equal(is_so, should_be):
-    assert is_so == should_be, f"{is_so!r} is not {should_be!r}"
+def equal(actual, expected):
+    assert actual == expected, f"{actual!r} is not {expected!r}"
 
 
 def test_detect_majority():
     """the detection script says that a majority continues"""
     for indent in (None, 2):
-        equal(World(MAJORITY, indent=indent).run(DETECT), (0, CONTINUES))
+        equal(FakeHost(MAJORITY, indent=indent).run(DETECT), (0, CONTINUES))
 
 
 def test_detect_minority_dry_run():
     """the detection script leaves a minority node running unless told to stop it"""
-    world = World(MINORITY)
+    world = FakeHost(MINORITY)
     code, text = world.run(DETECT, ERLMCP_QUORUM_SIZE="3", SHUTDOWN_DELAY="1",
                            FORCE_SHUTDOWN="false")
     equal(code, 1)
@@ -96,7 +95,7 @@ def test_detect_minority_dry_run():
 
 def test_detect_minority_stops():
     """with FORCE_SHUTDOWN=true the detection script stops a minority node"""
-    world = World(MINORITY)
+    world = FakeHost(MINORITY)
     code, text = world.run(DETECT, SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="true")
     equal((code, text), (1, DETECTED + "Shutting down minority partition...\n"))
     equal(world.calls(), "erlmcp stop\n")
@@ -104,7 +103,7 @@ def test_detect_minority_stops():
 
 def test_detect_healing():
     """a partition that heals during the delay aborts the shutdown"""
-    world = World(MINORITY, MAJORITY)
+    world = FakeHost(MINORITY, MAJORITY)
     code, text = world.run(DETECT, SHUTDOWN_DELAY="30", FORCE_SHUTDOWN="true")
     equal((code, text), (0, DETECTED + "The partition healed: shutdown aborted\n" + CONTINUES))
     equal(world.calls(), "")
@@ -112,14 +111,14 @@ def test_detect_healing():
 
 def test_detect_unknown():
     """a node that is not part of a cluster, or does not answer, is unknown, not a minority"""
-    equal(World(FORMING).run(DETECT), (2, ""))
-    equal(World(local=False, docker=False).run(DETECT), (2, ""))
-    equal(World(MINORITY).run(DETECT, SHUTDOWN_DELAY="soon")[0], 2)
+    equal(FakeHost(FORMING).run(DETECT), (2, ""))
+    equal(FakeHost(local=False, docker=False).run(DETECT), (2, ""))
+    equal(FakeHost(MINORITY).run(DETECT, SHUTDOWN_DELAY="soon")[0], 2)
 
 
 def test_detect_container():
-    """without a local node the container is asked, and stopped"""
-    world = World(MINORITY, local=False)
+    """without a local node, the script queries and stops the container"""
+    world = FakeHost(MINORITY, local=False)
     code, text = world.run(DETECT, ERLMCP_CONTAINER="box", SHUTDOWN_DELAY="0",
                            FORCE_SHUTDOWN="true")
     equal((code, text), (1, DETECTED + "Shutting down minority partition...\n"))
@@ -128,32 +127,32 @@ def test_detect_container():
 
 
 def test_quorum_size_is_only_stricter():
-    """ERLMCP_QUORUM_SIZE can make the verdict stricter, never laxer"""
-    equal(World(MAJORITY).run(DETECT, ERLMCP_QUORUM_SIZE="5")[0], 1)
-    equal(World(MINORITY).run(DETECT, ERLMCP_QUORUM_SIZE="1")[0], 1)
+    """ERLMCP_QUORUM_SIZE can raise the required majority but never lower it"""
+    equal(FakeHost(MAJORITY).run(DETECT, ERLMCP_QUORUM_SIZE="5")[0], 1)
+    equal(FakeHost(MINORITY).run(DETECT, ERLMCP_QUORUM_SIZE="1")[0], 1)
 
 
 def test_health_check():
     """the health check is one line and an exit code"""
-    equal(World(MAJORITY).run(CHECK), (0, "healthy: degraded (2 members in sight, 2 needed)\n"))
-    equal(World(MINORITY).run(CHECK),
+    equal(FakeHost(MAJORITY).run(CHECK), (0, "healthy: degraded (2 members in sight, 2 needed)\n"))
+    equal(FakeHost(MINORITY).run(CHECK),
           (1, "unhealthy: minority partition, fenced (1 members in sight, 2 needed)\n"))
-    equal(World(FORMING).run(CHECK), (1, "unhealthy: forming (1 members in sight, 2 needed)\n"))
-    code, text = World(local=False, docker=False).run(CHECK)
+    equal(FakeHost(FORMING).run(CHECK), (1, "unhealthy: forming (1 members in sight, 2 needed)\n"))
+    code, text = FakeHost(local=False, docker=False).run(CHECK)
     equal((code, text.count("\n")), (1, 1))
 
 
 def test_help():
-    """each script explains itself"""
+    """each script prints its usage with --help"""
     for script in (DETECT, CHECK, PARTITION):
-        code, text = World().run(script, "--help")
+        code, text = FakeHost().run(script, "--help")
         equal(code, 0)
         assert text.startswith("usage: " + os.path.basename(script)), text
 
 
 def test_partition_script():
     """RB-010's test sees a node vanish and return"""
-    world = World(docker=False)
+    world = FakeHost(docker=False)
     world.program("path/docker", f"""
         echo "docker $1 $2" >>{world.path}/calls
         case "$1 $2" in
@@ -169,8 +168,8 @@ def test_partition_script():
 
 
 def test_partition_script_failure():
-    """RB-010's test fails when nobody notices, and puts the network back"""
-    world = World(docker=False)
+    """RB-010's test fails if the partition is not detected, and restores the network"""
+    world = FakeHost(docker=False)
     world.program("path/docker", f"""
         echo "docker $1 $2" >>{world.path}/calls
         case "$1" in exec) echo 2 ;; esac""")

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// An MCP server with one tool, which tells where its process is and how often it was called.
+// An MCP server with one tool, which returns its user ID, host name and call count.
 "use strict";
 
 const os = require("node:os");
