@@ -1,4 +1,4 @@
-%% Tools on an Erlang node, for the MCP clients of a whole cluster. Beside a running erlmcp:
+%% Register Erlang functions as MCP tools for the whole cluster. With erlmcp running:
 %%
 %%   erlc calculator.erl
 %%   erl -name calc@127.0.0.1 -setcookie COOKIE -eval "calculator:start('erlmcp@127.0.0.1')"
@@ -9,14 +9,14 @@ start(Erlmcp) ->
     Add = fun(Arguments) -> ok = erpc:call(Erlmcp, erlmcp_server, add_tool, Arguments) end,
     Numbers = fun(Names) -> #{type => object, required => Names,
                               properties => maps:from_list([{Name, #{type => number}} || Name <- Names])} end,
-    Reads = #{annotations => #{readOnlyHint => true}},
-    Add([sum, "Adds two numbers.", Numbers([a, b]), {?MODULE, add}, Reads]),
-    Add([primes, "Primes up to a number, slowly.", Numbers([to]), fun ?MODULE:primes/2, Reads]).
+    ReadOnly = #{annotations => #{readOnlyHint => true}},
+    Add([sum, "Adds two numbers.", Numbers([a, b]), {?MODULE, add}, ReadOnly]),
+    Add([primes, "Primes up to a number, slowly.", Numbers([to]), fun ?MODULE:primes/2, ReadOnly]).
 
 add(#{<<"a">> := A, <<"b">> := B}) ->
     A + B.
 
-%% A function with a second argument is told to whom it can say how far it is.
+%% A function of arity 2 also receives a process to which it can send progress messages.
 primes(#{<<"to">> := To}, Client) ->
     Primes = [begin
                   timer:sleep(200),

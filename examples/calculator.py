@@ -1,4 +1,4 @@
-"""A tool: arguments as JSON on standard input, the result on standard output."""
+"""Example tool: read JSON arguments from standard input and print the result."""
 import json
 import sys
 

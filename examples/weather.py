@@ -1,4 +1,4 @@
-"""A slow tool: JSON lines on standard error tell how far it is."""
+"""Example of a slow tool that reports progress as JSON lines on standard error."""
 import json
 import sys
 import time

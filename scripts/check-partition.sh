@@ -1,5 +1,5 @@
 #!/bin/sh
-# Health check of a node: one line, exit 0 while it serves clients, else 1.
+# Node health check: print one line, and exit 0 if the node is serving or 1 otherwise.
 set -u
 tree=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=lib/node-status.sh
@@ -9,13 +9,13 @@ usage() {
 	cat <<'END'
 usage: check-partition.sh [--help]
 
-Prints one line about the node and exits 0 while it serves clients, else 1: made for a
-container's health check. A node serves while it and a majority of the cluster see each other.
+Container health check. Prints the node's status on one line, and exits 0 if the node is serving
+or 1 otherwise. A node serves while it is part of a quorum.
 
 environment:
-  ERLMCP_CONTAINER    container to ask when no node runs here (erlmcp)
+  ERLMCP_CONTAINER    container to query if there is no local node (erlmcp)
   ERLMCP_QUORUM_SIZE  cluster size; can only make the check stricter
-  ERLMCP_ROOT         where erlmcp is installed (the tree of this script)
+  ERLMCP_ROOT         installation root (derived from the path of this script)
 END
 }
 
@@ -31,11 +31,11 @@ case ${1:-} in
 	;;
 esac
 
-if ! node_ask "$tree"; then
-	echo "unhealthy: $node_why"
+if ! node_query "$tree"; then
+	echo "unhealthy: $node_error"
 	exit 1
 fi
-seen="$node_reachable members in sight, $node_needed needed"
+seen="$node_reachable reachable, quorum is $node_needed"
 case $node_side/$node_state in
 minority/*) echo "unhealthy: minority partition, $node_state ($seen)" ;;
 */serving | */degraded)

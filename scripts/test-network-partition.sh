@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# RB-010, automated test: takes a container off the network and puts it back, and checks that the
-# cluster notices both.
+# RB-010, automated test: disconnect and reconnect a container, and verify that the cluster detects
+# both events.
 set -euo pipefail
 
 network=${ERLMCP_NETWORK:-erlmcp-net}
@@ -15,15 +15,15 @@ usage() {
 	cat <<'END'
 usage: test-network-partition.sh [--help]
 
-Disconnects a container from the cluster's network, awaits that the others see it lost, connects
-it again and awaits that they see it back. Exit 0 when both happened in time.
+Disconnects a container from the cluster network, waits for the partition to be detected,
+reconnects the container and waits for recovery. Exits 0 if neither step times out.
 
 environment:
-  ERLMCP_NETWORK   network to cut (erlmcp-net)
-  ERLMCP_OBSERVER  container that is asked (erlmcp_node1)
-  ERLMCP_VICTIM    container that is cut off (erlmcp_node2)
-  DETECTION_MAX    seconds until the loss must be seen (60)
-  RECOVERY_MAX     seconds until the return must be seen (30)
+  ERLMCP_NETWORK   Docker network (erlmcp-net)
+  ERLMCP_OBSERVER  container to query (erlmcp_node1)
+  ERLMCP_VICTIM    container to disconnect (erlmcp_node2)
+  DETECTION_MAX    detection timeout in seconds (60)
+  RECOVERY_MAX     recovery timeout in seconds (30)
 END
 }
 
@@ -31,7 +31,7 @@ count_nodes() {
 	docker exec "$observer" "$erlmcp" eval "length(nodes())."
 }
 
-# Is the count of nodes, left in $count, as wanted? count_is -lt|-ge NUMBER
+# Store the number of peers in $count and compare it: count_is -lt|-ge NUMBER
 count_is() {
 	count=$(count_nodes) || return 1
 	case $1 in
@@ -40,7 +40,7 @@ count_is() {
 	esac
 }
 
-# Await that: await_count -lt|-ge NUMBER SECONDS
+# Wait until count_is succeeds: await_count -lt|-ge NUMBER SECONDS
 await_count() {
 	local end=$((SECONDS + $3))
 	until count_is "$1" "$2"; do

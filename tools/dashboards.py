@@ -1,7 +1,7 @@
-"""Makes the Grafana dashboards of deploy/grafana from the tables below: dashboards.py --check | --write
+"""Generate the Grafana dashboards in deploy/grafana: dashboards.py --check | --write
 
-A dashboard is rows of panels; a panel is a title, a unit, a shape, and queries with their legends.
-Every query has to return data from a live cluster: a test asks a real Prometheus.
+A dashboard consists of rows of panels. A panel is (title, unit, type, [(query, legend), ...]).
+A test checks that every query returns data from a real Prometheus that scrapes a live cluster.
 """
 
 import json
@@ -9,12 +9,12 @@ import os
 import sys
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-PLACE = os.path.join(TOP, "deploy", "grafana")
-WIDTH = 24  # of Grafana's grid
-HEIGHT = 7  # of a panel
+OUTPUT_DIR = os.path.join(TOP, "deploy", "grafana")
+WIDTH = 24  # grid columns
+HEIGHT = 7  # grid rows per panel
 CLUSTER = 'job=~"$job"'
 NODE = 'job=~"$job",instance=~"$instance"'
-SHAPES = {"line": "timeseries", "figure": "stat", "steps": "state-timeline", "table": "table"}
+PANEL_TYPES = {"line": "timeseries", "stat": "stat", "steps": "state-timeline", "table": "table"}
 
 
 def quantile(share, metric, by="instance"):
@@ -22,8 +22,8 @@ def quantile(share, metric, by="instance"):
             f"(rate({metric}_bucket{{{NODE}}}[$__rate_interval])))")
 
 
-def ever(share, metric):
-    """A quantile over everything since the processes started: events are rare."""
+def lifetime_quantile(share, metric):
+    """Return a quantile query over the whole process lifetime, for rare events."""
     return f"histogram_quantile({share}, sum by (le) ({metric}_bucket{{{CLUSTER}}}))"
 
 
@@ -31,19 +31,19 @@ def rate(metric, by="instance", more=""):
     return f"sum by ({by}) (rate({metric}{{{NODE}{more}}}[$__rate_interval]))"
 
 
-OVERVIEW = ("erlmcp-overview", "erlmcp: is everybody served?", [
-    ("Verdict", [
-        ("Nodes that serve", "short", "figure", [(f"sum(erlmcp_serving{{{CLUSTER}}})", "serving")]),
-        ("Fenced nodes", "short", "figure", [(f"sum(erlmcp_fenced{{{CLUSTER}}})", "fenced")]),
-        ("Failures to spare", "short", "figure",
-         [(f"min(erlmcp_spare_members{{{CLUSTER}}} and erlmcp_serving{{{CLUSTER}}} == 1)", "spare")]),
-        ("Clusters seen", "short", "figure",
+OVERVIEW = ("erlmcp-overview", "erlmcp: overview", [
+    ("Summary", [
+        ("Serving nodes", "short", "stat", [(f"sum(erlmcp_serving{{{CLUSTER}}})", "serving")]),
+        ("Fenced nodes", "short", "stat", [(f"sum(erlmcp_fenced{{{CLUSTER}}})", "fenced")]),
+        ("Failure tolerance", "short", "stat",
+         [(f"min(erlmcp_spare_members{{{CLUSTER}}} and erlmcp_serving{{{CLUSTER}}} == 1)", "failures")]),
+        ("Cluster IDs", "short", "stat",
          [(f"count(count by (cluster_id) (erlmcp_cluster_info{{{CLUSTER}}}))", "cluster ids")]),
     ]),
     ("Members", [
-        ("State of each node", "short", "steps", [(f"erlmcp_node_state{{{NODE}}} == 1",
+        ("Node state", "short", "steps", [(f"erlmcp_node_state{{{NODE}}} == 1",
                                                    "{{instance}} {{state}}")]),
-        ("Who hears whom", "short", "steps", [(f"erlang_up{{{NODE}}}", "{{instance}} hears {{node}}")]),
+        ("Peer reachability", "short", "steps", [(f"erlang_up{{{NODE}}}", "{{node}} to {{instance}}")]),
     ]),
     ("Requests", [
         ("Requests", "reqps", "line", [(rate("erlmcp_operations_total", "outcome"), "{{outcome}}")]),
@@ -53,36 +53,36 @@ OVERVIEW = ("erlmcp-overview", "erlmcp: is everybody served?", [
         ("Sessions", "short", "line", [(f"erlmcp_sessions{{{NODE}}}", "{{instance}}")]),
     ]),
     ("Limits", [
-        ("Use of limits", "percentunit", "line",
+        ("Limit utilization", "percentunit", "line",
          [(f"erlmcp_limit_in_use{{{NODE}}} / erlmcp_limit{{{NODE}}}", "{{instance}} {{limit}}")]),
-        ("Refused because of a limit", "reqps", "line",
+        ("Rejections by limit", "reqps", "line",
          [(rate("erlmcp_limit_refusals_total", "limit"), "{{limit}}")]),
         ("Free disk", "bytes", "line", [(f"erlmcp_data_disk_free_bytes{{{NODE}}}", "{{instance}}")]),
     ]),
 ])
 
-PARTITIONS = ("erlmcp-partitions", "erlmcp: partitions and heals", [
-    ("RB-010's metrics", [
+PARTITIONS = ("erlmcp-partitions", "erlmcp: partitions and recovery", [
+    ("RB-010 metrics", [
         ("Measured", "short", "table", [(f"erlmcp_runbook_value{{{NODE}}}", "{{metric}}")]),
         ("Target", "short", "table", [(f"erlmcp_runbook_target{{{NODE}}}", "{{metric}}")]),
     ]),
     ("Since the nodes started", [
         ("Partitions", "short", "line", [(f"erlmcp_partitions_total{{{NODE}}}", "{{instance}}")]),
-        ("Detection, p99", "s", "figure", [(ever(0.99, "erlmcp_partition_detection_seconds"), "p99")]),
-        ("Take-over, p99", "s", "figure", [(ever(0.99, "erlmcp_takeover_seconds"), "p99")]),
-        ("Heal, p99", "s", "figure", [(ever(0.99, "erlmcp_heal_seconds"), "p99")]),
-        ("In sync, p99", "s", "figure", [(ever(0.99, "erlmcp_in_sync_seconds"), "p99")]),
-        ("Fence, p99", "s", "figure", [(ever(0.99, "erlmcp_fence_seconds"), "p99")]),
+        ("Detection, p99", "s", "stat", [(lifetime_quantile(0.99, "erlmcp_partition_detection_seconds"), "p99")]),
+        ("Takeover, p99", "s", "stat", [(lifetime_quantile(0.99, "erlmcp_takeover_seconds"), "p99")]),
+        ("Heal, p99", "s", "stat", [(lifetime_quantile(0.99, "erlmcp_heal_seconds"), "p99")]),
+        ("In sync, p99", "s", "stat", [(lifetime_quantile(0.99, "erlmcp_in_sync_seconds"), "p99")]),
+        ("Fence, p99", "s", "stat", [(lifetime_quantile(0.99, "erlmcp_fence_seconds"), "p99")]),
     ]),
-    ("Now", [
-        ("Partition under way", "short", "steps", [(f"erlmcp_partition_active{{{NODE}}}", "{{instance}}")]),
-        ("Members in sight", "short", "line", [(f"erlang_cluster_members{{{NODE}}}", "{{instance}}"),
+    ("Current state", [
+        ("Active partition", "short", "steps", [(f"erlmcp_partition_active{{{NODE}}}", "{{instance}}")]),
+        ("Reachable members", "short", "line", [(f"erlang_cluster_members{{{NODE}}}", "{{instance}}"),
                                                (f"erlang_expected_members{{{NODE}}}",
                                                 "expected by {{instance}}")]),
-        ("Lease left", "s", "line", [(f"erlmcp_lease_remaining_seconds{{{NODE}}}", "{{instance}}")]),
+        ("Remaining lease", "s", "line", [(f"erlmcp_lease_remaining_seconds{{{NODE}}}", "{{instance}}")]),
     ]),
     ("Links", [
-        ("Round trip", "s", "line", [(f"erlmcp_link_rtt_seconds{{{NODE}}}", "{{instance}} to {{node}}")]),
+        ("Round-trip time", "s", "line", [(f"erlmcp_link_rtt_seconds{{{NODE}}}", "{{instance}} to {{node}}")]),
         ("Bytes sent", "Bps", "line", [(rate("erlmcp_link_sent_bytes_total", "instance, node"),
                                         "{{instance}} to {{node}}")]),
         ("Reconnects", "short", "line", [(f"erlmcp_link_reconnects_total{{{NODE}}}",
@@ -98,28 +98,28 @@ STORE = ("erlmcp-store", "erlmcp: consensus, disk and state", [
         ("Term", "short", "line", [(f"erlmcp_raft_term{{{NODE}}}", "{{instance}}")]),
         ("Committed entries", "ops", "line", [(f"rate(erlmcp_raft_commit_index{{{NODE}}}[$__rate_interval])",
                                                "{{instance}}")]),
-        ("Lag of members", "short", "line", [(f"erlmcp_member_lag_entries{{{NODE}}}",
+        ("Replication lag", "short", "line", [(f"erlmcp_member_lag_entries{{{NODE}}}",
                                               "{{node}}, seen by {{instance}}")]),
     ]),
     ("Disk", [
-        ("A durable write, p50 and p99", "s", "line", [(quantile(0.5, "erlmcp_disk_write_seconds"),
+        ("Durable writes, p50 and p99", "s", "line", [(quantile(0.5, "erlmcp_disk_write_seconds"),
                                                         "p50 {{instance}}"),
                                                        (quantile(0.99, "erlmcp_disk_write_seconds"),
                                                         "p99 {{instance}}")]),
         ("Log on disk", "bytes", "line", [(f"erlmcp_log_bytes{{{NODE}}}", "{{instance}}")]),
         ("State on disk", "bytes", "line", [(f"erlmcp_state_disk_bytes{{{NODE}}}", "{{instance}}")]),
     ]),
-    ("Equality and synchronisation", [
-        ("Comparisons", "short", "line", [(f"erlmcp_audit_rounds_total{{{NODE}}}", "{{instance}}"),
+    ("Consistency and synchronization", [
+        ("Consistency checks", "short", "line", [(f"erlmcp_audit_rounds_total{{{NODE}}}", "{{instance}}"),
                                           (f"erlmcp_audit_mismatches_total{{{NODE}}}",
-                                           "different, {{instance}}")]),
-        ("Memory counted anew", "ops", "line", [(rate("erlmcp_scrub_objects_total"), "{{instance}}")]),
-        ("Transfers of the state", "short", "line", [(f"erlmcp_sync_transfers_total{{{NODE}}}",
+                                           "mismatches, {{instance}}")]),
+        ("Objects scrubbed", "ops", "line", [(rate("erlmcp_scrub_objects_total"), "{{instance}}")]),
+        ("Snapshot transfers", "short", "line", [(f"erlmcp_sync_transfers_total{{{NODE}}}",
                                                       "{{instance}}")]),
         ("Alarms", "short", "table", [(f"erlmcp_alarms_total{{{NODE}}}", "{{instance}} {{alarm}}")]),
     ]),
     ("Processes", [
-        ("Processor", "percentunit", "line", [(rate("process_cpu_seconds_total"), "{{instance}}")]),
+        ("CPU", "percentunit", "line", [(rate("process_cpu_seconds_total"), "{{instance}}")]),
         ("Memory", "bytes", "line", [(f"process_resident_memory_bytes{{{NODE}}}", "{{instance}}")]),
         ("Clock jumps", "short", "line", [(f"erlmcp_clock_jumps_total{{{NODE}}}", "{{instance}}")]),
     ]),
@@ -129,12 +129,12 @@ DASHBOARDS = (OVERVIEW, PARTITIONS, STORE)
 SOURCE = {"type": "prometheus", "uid": "${source}"}
 
 
-def panel(number, place, spec):
-    title, unit, shape, queries = spec
+def panel(number, position, spec):
+    title, unit, kind, queries = spec
     targets = [{"refId": chr(ord("A") + at), "datasource": SOURCE, "expr": expression,
-                "legendFormat": legend, "instant": shape in ("figure", "table")}
+                "legendFormat": legend, "instant": kind in ("stat", "table")}
                for at, (expression, legend) in enumerate(queries)]
-    return {"id": number, "type": SHAPES[shape], "title": title, "gridPos": place,
+    return {"id": number, "type": PANEL_TYPES[kind], "title": title, "gridPos": position,
             "datasource": SOURCE, "targets": targets,
             "fieldConfig": {"defaults": {"unit": unit}, "overrides": []}}
 
@@ -146,15 +146,15 @@ def variable(name, label, query):
 
 
 def panels(rows):
-    """Rows of panels, side by side."""
+    """Lay out the rows, dividing the width equally among each row's panels."""
     found, top = [], 0
     for title, specs in rows:
         found.append({"id": len(found) + 1, "type": "row", "title": title, "collapsed": False,
                       "gridPos": {"x": 0, "y": top, "w": WIDTH, "h": 1}, "panels": []})
         width = WIDTH // len(specs)
         for at, spec in enumerate(specs):
-            place = {"x": at * width, "y": top + 1, "w": width, "h": HEIGHT}
-            found.append(panel(len(found) + 1, place, spec))
+            position = {"x": at * width, "y": top + 1, "w": width, "h": HEIGHT}
+            found.append(panel(len(found) + 1, position, spec))
         top += HEIGHT + 1
     return found
 
@@ -175,19 +175,19 @@ def text_of(spec):
 
 
 def main():
-    wrong = []
+    stale = []
     for spec in DASHBOARDS:
-        path = os.path.join(PLACE, spec[0] + ".json")
+        path = os.path.join(OUTPUT_DIR, spec[0] + ".json")
         if sys.argv[1:] == ["--write"]:
             with open(path, "w", encoding="utf-8") as file:
                 file.write(text_of(spec))
         elif sys.argv[1:] == ["--check"]:
             with open(path, encoding="utf-8") as file:
-                wrong += [path] if file.read() != text_of(spec) else []
+                stale += [path] if file.read() != text_of(spec) else []
         else:
             sys.exit(__doc__)
-    if wrong:
-        sys.exit(f"{wrong}: not what tools/dashboards.py --write makes")
+    if stale:
+        sys.exit(f"{stale}: out of date; run tools/dashboards.py --write")
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-# The container image: what `make image-root` assembled from this machine's packages, nothing
-# else. `make image` builds it; the context is the directory of root.tar.
+# Container image with only the files that `make image-root` assembles from the build host's
+# packages. Build it with `make image`. The build context is the directory containing root.tar.
 FROM scratch
 ADD root.tar /
 ENV PATH=/opt/erlmcp/bin:/usr/local/sbin:/usr/sbin:/usr/bin
@@ -9,8 +9,8 @@ EXPOSE 4369 8080 9100-9105
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=30s --timeout=10s --start-period=60s --retries=3 \
 	CMD ["/opt/erlmcp/scripts/check-partition.sh"]
-# tini reaps and forwards signals. An end that the node chose for itself becomes exit code 0, so
-# that `restart: on-failure` leaves it down: 64, 70, 78 it cannot start, 74 its disk failed,
-# 76 minority shutdown, 77 it was removed. What is left are crashes: those come back.
+# tini reaps children and forwards signals. It maps deliberate exits to code 0, so that `restart:
+# on-failure` restarts only after crashes: 64, 70 and 78 startup failure, 74 disk failure, 76
+# minority shutdown, 77 removed from the cluster.
 ENTRYPOINT ["/usr/bin/tini", "-e", "64", "-e", "70", "-e", "74", "-e", "76", "-e", "77", "-e", "78", "--", "/opt/erlmcp/bin/erlmcp"]
 CMD ["foreground"]

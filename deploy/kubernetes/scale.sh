@@ -1,12 +1,12 @@
 #!/bin/sh
-# Changes the number of members in Kubernetes, one at a time, as changes of the membership.
+# Scale the StatefulSet and the Raft membership together, one member at a time.
 #
-# Down: the highest pod leaves the cluster first; when the cluster refuses, nothing is scaled. Up: a new
-# pod joins by itself, and the next one is added when it votes. `kubectl scale` alone would kill voters
-# that the cluster still counts.
+# When scaling down, the highest pod leaves the cluster before it is deleted; the script stops if
+# the cluster rejects that. When scaling up, each new pod must become a voter before the next is
+# added. `kubectl scale` alone would kill voters that still count toward the quorum.
 #
-# ERLMCP_QUORUM_SIZE and the expected members follow: before it shrinks, as it may not ask for more than there
-# will be, and after it has grown. For that the pods are started again, one after the other.
+# ERLMCP_QUORUM_SIZE and the seed nodes must not exceed the membership, so they are updated before
+# scaling down and after scaling up. This causes a rolling restart.
 set -eu
 
 namespace=${ERLMCP_NAMESPACE:-erlmcp-prod}
@@ -24,7 +24,7 @@ environment:
   ERLMCP_STATEFUL_SET  StatefulSet (erlmcp)
   ERLMCP_SCALE_WAIT    seconds to wait for each new member (300)
 
-exit code: 0 done, 1 refused or not done in time, 64 wrong usage
+exit code: 0 success, 1 rejected or timed out, 64 usage error
 END
 }
 
@@ -45,18 +45,18 @@ replicas() {
 	in_namespace get statefulset "$set_name" -o 'jsonpath={.spec.replicas}'
 }
 
-# The node name of a pod: that of pod 0 with another number.
+# Print a pod's node name, derived from that of pod 0.
 node_of() { # ordinal
 	admin cluster status --json | tr '{' ',' | tr ',' '\n' | sed -n 's/^ *"node" *: *"\(.*\)"$/\1/p' |
 		head -n 1 | sed "s/@$set_name-0\\./@$set_name-$1./"
 }
 
-# Settings of the pods for that many members, and others that are named.
-settle() { # members [NAME=VALUE...]
+# Roll out the settings for the given cluster size, plus any additional variables.
+apply_settings() { # members [NAME=VALUE...]
 	members=$1
 	shift
 	first=$(node_of 0)
-	[ -n "$first" ] || fail "pod $set_name-0 does not answer: ERLMCP_QUORUM_SIZE is not $members yet; run this again"
+	[ -n "$first" ] || fail "pod $set_name-0 is not responding: ERLMCP_QUORUM_SIZE is not $members yet; run this again"
 	seeds=$first
 	number=1
 	while [ "$number" -lt "$members" ]; do
@@ -67,14 +67,14 @@ settle() { # members [NAME=VALUE...]
 	in_namespace rollout status "statefulset/$set_name" "--timeout=$((wait_s * 9))s"
 }
 
-shrink() { # ordinal of the pod that goes
+shrink() { # ordinal of the pod to remove
 	node=$(node_of "$1")
-	[ -n "$node" ] || fail "pod $set_name-0 does not answer: nothing was changed"
-	echo "$node leaves"
-	admin cluster leave "$node" || fail "the cluster refused (see above): still $(($1 + 1)) members"
+	[ -n "$node" ] || fail "pod $set_name-0 is not responding: nothing was changed"
+	echo "removing $node"
+	admin cluster leave "$node" || fail "the cluster rejected the change (see above): still $(($1 + 1)) members"
 	in_namespace scale statefulset "$set_name" "--replicas=$1"
 	in_namespace wait --for=delete "pod/$set_name-$1" "--timeout=${wait_s}s"
-	# A member that comes again has to come with an empty disk.
+	# A removed member can rejoin only with an empty data directory.
 	in_namespace delete pvc "data-$set_name-$1" --ignore-not-found
 }
 
@@ -82,14 +82,14 @@ is_voter() { # node name
 	admin cluster status --json | tr '{' '\n' | grep "\"name\": *\"$1\"" | grep -q '"voter": *true'
 }
 
-grow() { # ordinal of the pod that comes
+grow() { # ordinal of the pod to add
 	in_namespace scale statefulset "$set_name" "--replicas=$(($1 + 1))"
 	node=$(node_of "$1")
-	[ -n "$node" ] || fail "pod $set_name-0 does not answer: pod $set_name-$1 joins by itself"
-	echo "$node joins"
+	[ -n "$node" ] || fail "pod $set_name-0 is not responding: pod $set_name-$1 will join automatically"
+	echo "adding $node"
 	left=$wait_s
 	until is_voter "$node"; do
-		[ "$left" -gt 0 ] || fail "$node does not vote after $wait_s s: see erlmcp-admin cluster status"
+		[ "$left" -gt 0 ] || fail "$node is not a voter after $wait_s s: see erlmcp-admin cluster status"
 		left=$((left - 1))
 		sleep 1
 	done
@@ -109,8 +109,8 @@ esac
 
 now=$(replicas)
 if [ "$now" -gt "$wanted" ]; then
-	# Pods from that number on join what is left, should they come again.
-	settle "$wanted" "FOUNDERS=$wanted"
+	# If the removed pods are added again, they must join rather than bootstrap.
+	apply_settings "$wanted" "FOUNDERS=$wanted"
 fi
 while [ "$now" -gt "$wanted" ]; do
 	now=$((now - 1))
@@ -121,6 +121,6 @@ if [ "$now" -lt "$wanted" ]; then
 		grow "$now"
 		now=$((now + 1))
 	done
-	settle "$wanted"
+	apply_settings "$wanted"
 fi
 echo "$now members"

@@ -1,4 +1,4 @@
-# Prometheus for one erlmcp cluster on hosts; in Kubernetes the pods' annotations or a ServiceMonitor say the same.
+# Scrape one erlmcp cluster on static hosts. In Kubernetes, use pod annotations or the PodMonitor.
 global:
   scrape_interval: 5s
   scrape_timeout: 1s

@@ -1,6 +1,6 @@
 #!/bin/sh
-# RB-008, steps 1 to 3: tells which side of a network partition this node is on and, when told
-# to, stops a node that is in the minority.
+# RB-008, steps 1 to 3: report which side of a partition this node is on, and optionally stop it if
+# it is in the minority.
 set -u
 tree=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=../lib/node-status.sh
@@ -13,16 +13,16 @@ usage() {
 	cat <<'END'
 usage: detect-and-shutdown-minority.sh [--help]
 
-Asks the node (not its sockets) whether it is in the majority or the minority of its cluster.
-In the minority, with FORCE_SHUTDOWN=true, it waits SHUTDOWN_DELAY seconds, asking again every
-second, and stops the node unless the partition healed meanwhile.
+Reports whether the node is in the majority or the minority of its cluster. With
+FORCE_SHUTDOWN=true, a minority node is polled every second for SHUTDOWN_DELAY seconds, and then
+stopped unless the partition has healed.
 
 environment:
-  FORCE_SHUTDOWN      true: really stop a minority node; else a dry run (false)
-  SHUTDOWN_DELAY      seconds to wait before that (10)
-  ERLMCP_QUORUM_SIZE  total nodes in the cluster; can only make the verdict stricter (3)
-  ERLMCP_CONTAINER    container to ask when no node runs here (erlmcp)
-  ERLMCP_ROOT         where erlmcp is installed (the tree of this script)
+  FORCE_SHUTDOWN      true: stop a minority node; false: dry run (false)
+  SHUTDOWN_DELAY      seconds to wait before stopping it (10)
+  ERLMCP_QUORUM_SIZE  total nodes in the cluster; can only make the check stricter (3)
+  ERLMCP_CONTAINER    container to query if there is no local node (erlmcp)
+  ERLMCP_ROOT         installation root (derived from the path of this script)
 
 exit code: 0 majority, 1 minority, 2 unknown
 END
@@ -39,13 +39,13 @@ unknown() {
 	exit 2
 }
 
-# Ask until the delay is over; ends the script when the partition has healed.
+# Poll until the delay expires. Exit the script if the partition heals.
 wait_for_healing() {
 	left=$delay
 	while [ "$left" -gt 0 ]; do
 		sleep 1
 		left=$((left - 1))
-		if node_ask "$tree" && [ "$node_side" = majority ]; then
+		if node_query "$tree" && [ "$node_side" = majority ]; then
 			echo "The partition healed: shutdown aborted"
 			majority
 		fi
@@ -67,14 +67,14 @@ case $delay in
 '' | *[!0-9]*) unknown "SHUTDOWN_DELAY must be a number of seconds, not '$delay'" ;;
 esac
 
-node_ask "$tree" || unknown "$node_why"
-echo "Asked: $node_name, $node_place" >&2
+node_query "$tree" || unknown "$node_error"
+echo "Queried: $node_name, $node_location" >&2
 case $node_side in
 majority) majority ;;
 minority) ;;
 *)
 	if [ "$node_state" = fenced ]; then
-		unknown "the node is fenced, but sees $node_reachable members ($node_needed needed): an election, or a partial partition whose leader it cannot reach; see erlmcp-admin cluster status"
+		unknown "the node is fenced, but can reach $node_reachable members (quorum is $node_needed): an election is in progress, or a partial partition separates it from the leader; see erlmcp-admin cluster status"
 	fi
 	unknown "the node is $node_state and not yet part of a cluster"
 	;;
@@ -84,7 +84,7 @@ echo "⚠️  MINORITY PARTITION DETECTED"
 echo "Reachable nodes: $node_reachable (need $node_needed for majority)"
 echo "MINORITY PARTITION DETECTED: Will shutdown"
 if [ "$force" != true ]; then
-	echo "Dry run: FORCE_SHUTDOWN is not true, the node keeps running (and refuses clients)"
+	echo "Dry run: FORCE_SHUTDOWN is not true, the node keeps running (and rejects requests)"
 	exit 1
 fi
 wait_for_healing

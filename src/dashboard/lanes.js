@@ -1,37 +1,37 @@
 "use strict";
-/* The picture of an incident: a lane for each node, coloured by its state, a strip on it while it leads, and a row for each
- * pair of nodes between which the network was cut. The live page and `erlmcp-admin timeline --html` draw the same.
+/* Incident chart, shared by the status page and `erlmcp-admin timeline --html`. Each node has a lane,
+ * colored by state and underlined while it is the leader. Each partitioned pair of nodes has a row.
  *
- *   story.from, .to   milliseconds since 1970
- *   story.nodes       names, a lane each
- *   story.silent      those of them that did not answer
- *   story.witness     the only node that was asked: the other lanes are what it saw. Or nothing: all were
- *   story.events      lines of flight recorders in the order of the story: {at, node, event, ...} */
+ *   timeline.from, .to   Unix time in milliseconds
+ *   timeline.nodes       node names, one per lane
+ *   timeline.silent      nodes that did not respond
+ *   timeline.witness     if set, the only node queried; the other lanes show its observations
+ *   timeline.events      ordered flight recorder events: {at, node, event, ...} */
 
 const STATES = {
 	serving: "serving",
-	degraded: "serving without some member",
-	fenced: "fenced: serves nobody",
+	degraded: "serving, degraded",
+	fenced: "fenced: rejecting requests",
 	syncing: "catching up",
 	forming: "forming",
 	down: "stopped",
-	gone: "not heard",
-	paused: "paused: did not run",
-	unknown: "not known",
+	gone: "unreachable",
+	paused: "paused",
+	unknown: "unknown",
 };
 
-/* ... where there is less room */
-const LABELS = { degraded: "one away", gone: "lost", unknown: "?" };
+/* Short labels for narrow bars. */
+const LABELS = { degraded: "degraded", gone: "lost", unknown: "?" };
 
-const PAUSE_MS = 500; /* shorter ones nobody sees */
+const PAUSE_MS = 500; /* shorter pauses are not drawn */
 const LANE = { top: 28, height: 24, gap: 14, strip: 4, cut: 8 };
 
-/* --- What was when ------------------------------------------------------------------------ */
+/* --- State intervals ---------------------------------------------------------------------- */
 
-/* When others lost sight of a node for good, between two moments; null: they did not. */
-function lostAt(story, node, after, before) {
+/* Return when a node became unreachable and stayed so until `before`, or null if it did not. */
+function lostAt(timeline, node, after, before) {
 	const lost = new Map();
-	for (const e of story.events) {
+	for (const e of timeline.events) {
 		if (e.event !== "member" || e.peer !== node || e.at < after || e.at > before)
 			continue;
 		if (e.up)
@@ -42,33 +42,33 @@ function lostAt(story, node, after, before) {
 	return lost.size ? Math.min(...lost.values()) : null;
 }
 
-/* A process that is killed says no goodbye: it was gone when others lost it. */
-function endedAt(story, node, spans, at) {
+/* A killed process records no stop event, so use the time at which its peers lost contact. */
+function endedAt(timeline, node, spans, at) {
 	const last = spans[spans.length - 1];
-	const lost = ["down", "unknown"].includes(last.state) ? null : lostAt(story, node, last.from, at);
+	const lost = ["down", "unknown"].includes(last.state) ? null : lostAt(timeline, node, last.from, at);
 	if (lost !== null)
-		spans.push({ state: "gone", from: lost, why: "not heard by the others" });
+		spans.push({ state: "gone", from: lost, why: "unreachable from its peers" });
 }
 
-/* What a node recorded of itself. */
-function ownStates(story, node, told) {
-	const spans = [{ state: told[0].event === "state" ? told[0].from : "unknown", from: -Infinity, why: "before" }];
-	for (const e of told) {
+/* Return a node's states according to its own events. */
+function ownStates(timeline, node, reported) {
+	const spans = [{ state: reported[0].event === "state" ? reported[0].from : "unknown", from: -Infinity, why: "before" }];
+	for (const e of reported) {
 		if (e.event === "start")
-			endedAt(story, node, spans, e.at);
+			endedAt(timeline, node, spans, e.at);
 		const state = { state: e.to, start: "forming" }[e.event] || "down";
 		spans.push({ state, from: e.at, why: e.why });
 	}
-	if (story.silent.includes(node))
-		endedAt(story, node, spans, Infinity);
+	if (timeline.silent.includes(node))
+		endedAt(timeline, node, spans, Infinity);
 	return spans;
 }
 
-/* What another one saw of it. */
-function seenBy(story, node, witness) {
+/* Return a node's states as observed by one peer. */
+function seenBy(timeline, node, witness) {
 	const spans = [{ state: "unknown", from: -Infinity, why: "" }];
 	let last = "unknown";
-	for (const e of story.events.filter((one) => one.node === witness)) {
+	for (const e of timeline.events.filter((one) => one.node === witness)) {
 		let state = null;
 		if (e.event === "start" || e.event === "stop")
 			state = last = "unknown";
@@ -77,15 +77,15 @@ function seenBy(story, node, witness) {
 		else if (e.peer === node && e.event === "member")
 			state = e.up ? last : "gone";
 		if (state !== null && state !== spans[spans.length - 1].state)
-			spans.push({ state, from: e.at, why: `as ${witness} saw it` });
+			spans.push({ state, from: e.at, why: `as seen by ${witness}` });
 	}
 	return spans;
 }
 
-/* Of who is silent counts what anybody saw: a witness may have been cut off itself. */
-function seenStates(story, node) {
-	const views = witnessesOf(story, node).map((witness) => closed(seenBy(story, node, witness), story));
-	const edges = [...new Set([story.from, ...views.flat().map((one) => one.from)])].sort((a, b) => a - b);
+/* Merge all peers' observations of a node, because any one peer may itself have been partitioned. */
+function seenStates(timeline, node) {
+	const views = witnessesOf(timeline, node).map((witness) => closed(seenBy(timeline, node, witness), timeline));
+	const edges = [...new Set([timeline.from, ...views.flat().map((one) => one.from)])].sort((a, b) => a - b);
 	const spans = [];
 	for (const at of edges) {
 		const seen = views.map((view) => view.find((one) => one.from <= at && at < one.to)).filter(Boolean);
@@ -97,26 +97,26 @@ function seenStates(story, node) {
 	return spans;
 }
 
-function witnessesOf(story, node) {
-	const about = story.events.filter((e) => e.peer === node && (e.event === "seen" || e.event === "member"));
-	return story.witness ? [story.witness] : [...new Set(about.map((e) => e.node))];
+function witnessesOf(timeline, node) {
+	const about = timeline.events.filter((e) => e.peer === node && (e.event === "seen" || e.event === "member"));
+	return timeline.witness ? [timeline.witness] : [...new Set(about.map((e) => e.node))];
 }
 
-/* Spans end where the next one begins; what lies outside is left out. */
-function closed(spans, story) {
-	return spans.map((one, i) => ({ ...one, to: i + 1 < spans.length ? spans[i + 1].from : story.to }))
-		.map((one) => ({ ...one, from: Math.max(one.from, story.from), to: Math.min(one.to, story.to) }))
+/* End each span where the next begins, and clip the spans to the timeline. */
+function closed(spans, timeline) {
+	return spans.map((one, i) => ({ ...one, to: i + 1 < spans.length ? spans[i + 1].from : timeline.to }))
+		.map((one) => ({ ...one, from: Math.max(one.from, timeline.from), to: Math.min(one.to, timeline.to) }))
 		.filter((one) => one.to > one.from);
 }
 
-/* While `by` did not hear it. */
-function deafTimes(story, by, node) {
+/* Return the intervals in which `by` received no heartbeats from `node`. */
+function unreachableSpans(timeline, by, node) {
 	const spans = [];
-	for (const e of story.events) {
+	for (const e of timeline.events) {
 		if (e.node === by && ((e.event === "member" && e.peer === node) || e.event === "start" || e.event === "stop"))
 			spans.push({ lost: e.event === "member" && !e.up, from: e.at });
 	}
-	return closed(spans, story).filter((one) => one.lost);
+	return closed(spans, timeline).filter((one) => one.lost);
 }
 
 function overlaps(some, others) {
@@ -124,9 +124,9 @@ function overlaps(some, others) {
 		.filter((one) => one.from < one.to);
 }
 
-/* A process that did not run says so afterwards; until then it seemed to go on. */
-function withPauses(told, spans) {
-	const pauses = told.filter((e) => e.event === "paused" && !e.busy && e.span_us >= PAUSE_MS * 1000);
+/* Insert pauses into the spans. A pause is recorded only when it ends. */
+function withPauses(reported, spans) {
+	const pauses = reported.filter((e) => e.event === "paused" && !e.busy && e.span_us >= PAUSE_MS * 1000);
 	return pauses.reduce((all, { at, span_us }) => all.flatMap((one) => {
 		const from = Math.max(one.from, at - span_us / 1000);
 		const to = Math.min(one.to, at);
@@ -134,29 +134,29 @@ function withPauses(told, spans) {
 	}), spans).filter((one) => one.to > one.from);
 }
 
-function statesOf(story, node) {
-	const own = story.events.filter((e) => e.node === node);
-	const told = own.filter((e) => ["state", "start", "stop", "fatal"].includes(e.event));
-	return told.length ? withPauses(own, closed(ownStates(story, node, told), story))
-		: closed(seenStates(story, node), story);
+function statesOf(timeline, node) {
+	const own = timeline.events.filter((e) => e.node === node);
+	const reported = own.filter((e) => ["state", "start", "stop", "fatal"].includes(e.event));
+	return reported.length ? withPauses(own, closed(ownStates(timeline, node, reported), timeline))
+		: closed(seenStates(timeline, node), timeline);
 }
 
-function reignsOf(story, node) {
-	const by = story.events.some((e) => e.node === node) ? node : witnessesOf(story, node)[0];
+function leaderSpans(timeline, node) {
+	const by = timeline.events.some((e) => e.node === node) ? node : witnessesOf(timeline, node)[0];
 	const spans = [];
-	for (const e of story.events) {
+	for (const e of timeline.events) {
 		if (e.node === by && ["leader", "start", "stop"].includes(e.event))
 			spans.push({ leads: e.event === "leader" && e.peer === node, from: e.at, term: e.term });
 	}
-	return closed(spans, story).filter((one) => one.leads);
+	return closed(spans, timeline).filter((one) => one.leads);
 }
 
-/* Who did not hear each other though both ran. */
-function cutsOf(story, states) {
+/* Find pairs of nodes that lost contact while both were running. */
+function partitionsOf(timeline, states) {
 	const runs = (node) => states.get(node).filter((one) => !["down", "gone", "paused", "unknown"].includes(one.state));
 	const rows = [];
-	story.nodes.forEach((a, i) => story.nodes.slice(i + 1).forEach((b) => {
-		const spans = [[a, b], [b, a]].flatMap(([by, node]) => overlaps(overlaps(deafTimes(story, by, node), runs(a)), runs(b))
+	timeline.nodes.forEach((a, i) => timeline.nodes.slice(i + 1).forEach((b) => {
+		const spans = [[a, b], [b, a]].flatMap(([by, node]) => overlaps(overlaps(unreachableSpans(timeline, by, node), runs(a)), runs(b))
 			.map((one) => ({ ...one, by, node })));
 		if (spans.length)
 			rows.push({ a, b, spans });
@@ -167,42 +167,42 @@ function cutsOf(story, states) {
 /* --- Drawing ------------------------------------------------------------------------------ */
 
 function shape(name, attributes, text) {
-	const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+	const created = document.createElementNS("http://www.w3.org/2000/svg", name);
 	for (const [key, value] of Object.entries(attributes))
-		made.setAttribute(key, value);
+		created.setAttribute(key, value);
 	if (text !== undefined)
-		made.textContent = text;
-	return made;
+		created.textContent = text;
+	return created;
 }
 
-/* Round times: as many as there is room for. */
-function ticksOf(story, room) {
+/* Choose round tick times that fit the available space. */
+function ticksOf(timeline, room) {
 	const steps = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 10e3, 15e3, 30e3, 60e3, 120e3, 300e3, 600e3, 900e3, 1800e3,
 		3600e3, 2 * 3600e3, 3 * 3600e3, 6 * 3600e3, 12 * 3600e3, 86400e3];
-	const step = steps.find((one) => (story.to - story.from) / one <= room) || 7 * 86400e3;
+	const step = steps.find((one) => (timeline.to - timeline.from) / one <= room) || 7 * 86400e3;
 	const ticks = [];
-	for (let at = Math.ceil(story.from / step) * step; at <= story.to; at += step)
+	for (let at = Math.ceil(timeline.from / step) * step; at <= timeline.to; at += step)
 		ticks.push(at);
 	return { ticks, digits: step >= 60e3 ? 5 : step >= 1e3 ? 8 : 12 };
 }
 
-/* What a picture is made with: x(at) is where a moment is. */
+/* SVG drawing surface. x(at) converts a time to a horizontal position. */
 class Canvas {
-	constructor(story, width, rows) {
-		const longest = Math.max(...[...shorten(story.nodes).values()].map((name) => name.length));
-		this.story = story;
-		this.narrow = width < 600; /* names stand above their lanes */
+	constructor(timeline, width, rows) {
+		const longest = Math.max(...[...shorten(timeline.nodes).values()].map((name) => name.length));
+		this.timeline = timeline;
+		this.narrow = width < 600; /* draw names above the lanes */
 		this.left = this.narrow ? 0 : Math.min(260, 16 + longest * (rows ? 15 : 8));
 		this.width = width;
 		this.lane = LANE.height + LANE.gap + (this.narrow ? 18 : 0);
 		this.row = this.narrow ? 34 : 22;
-		this.bottom = LANE.top + story.nodes.length * this.lane;
+		this.bottom = LANE.top + timeline.nodes.length * this.lane;
 		this.height = this.bottom + rows * this.row + 2;
 		this.svg = shape("svg", { class: "lanes", viewBox: `0 0 ${width} ${this.height}`, width, height: this.height, role: "img" });
 	}
 
 	x(at) {
-		return this.left + ((at - this.story.from) / (this.story.to - this.story.from)) * (this.width - this.left - 1);
+		return this.left + ((at - this.timeline.from) / (this.timeline.to - this.timeline.from)) * (this.width - this.left - 1);
 	}
 
 	add(name, attributes, text) {
@@ -221,7 +221,7 @@ class Canvas {
 }
 
 function drawTicks(canvas) {
-	const { ticks, digits } = ticksOf(canvas.story, Math.max(2, (canvas.width - canvas.left) / (canvas.narrow ? 80 : 100)));
+	const { ticks, digits } = ticksOf(canvas.timeline, Math.max(2, (canvas.width - canvas.left) / (canvas.narrow ? 80 : 100)));
 	for (const at of ticks) {
 		const x = canvas.x(at);
 		const anchor = x > canvas.width - 40 ? "end" : x < canvas.left + 20 ? "start" : "middle";
@@ -241,31 +241,31 @@ function drawLane(canvas, node, name, states, y) {
 		if (label)
 			canvas.add("text", { class: `on-${one.state}`, x: (canvas.x(one.from) + 6).toFixed(1), y: y + 16 }, label);
 	}
-	for (const one of reignsOf(canvas.story, node)) {
-		canvas.bar("leads", one, y + LANE.height, LANE.strip, `leads term ${one.term}`);
-		if (one.from > canvas.story.from)
+	for (const one of leaderSpans(canvas.timeline, node)) {
+		canvas.bar("leads", one, y + LANE.height, LANE.strip, `leader in term ${one.term}`);
+		if (one.from > canvas.timeline.from)
 			canvas.line("election", one.from, 20, canvas.bottom - 6);
 	}
 }
 
-function drawCut(canvas, { a, b, spans }, names, y) {
+function drawPartition(canvas, { a, b, spans }, names, y) {
 	canvas.add("text", { class: "small", x: 0, y: canvas.narrow ? y - 4 : y + 9 }, `${names.get(a)} × ${names.get(b)}`);
 	for (const one of spans)
 		canvas.bar("cut", one, one.by === a ? y : y + LANE.cut / 2, LANE.cut / 2,
-			`${names.get(one.by)} does not hear ${names.get(one.node)}, for ${span(one.to - one.from)}`);
+			`${names.get(one.by)} receives no heartbeats from ${names.get(one.node)}, for ${span(one.to - one.from)}`);
 }
 
-/* Returns an element; mark(at) on it draws a line there. */
-function drawLanes(story, width) {
-	const names = shorten(story.nodes);
-	const states = new Map(story.nodes.map((node) => [node, statesOf(story, node)]));
-	const cuts = story.witness ? [] : cutsOf(story, states);
-	const canvas = new Canvas(story, width, cuts.length);
-	canvas.svg.setAttribute("aria-label", tell(story, states, names));
+/* Return the chart as an SVG element. Its mark(at) method highlights a point in time. */
+function drawLanes(timeline, width) {
+	const names = shorten(timeline.nodes);
+	const states = new Map(timeline.nodes.map((node) => [node, statesOf(timeline, node)]));
+	const cuts = timeline.witness ? [] : partitionsOf(timeline, states);
+	const canvas = new Canvas(timeline, width, cuts.length);
+	canvas.svg.setAttribute("aria-label", describeChart(timeline, states, names));
 	drawTicks(canvas);
-	story.nodes.forEach((node, i) =>
+	timeline.nodes.forEach((node, i) =>
 		drawLane(canvas, node, names.get(node), states.get(node), LANE.top + i * canvas.lane + (canvas.narrow ? 18 : 0)));
-	cuts.forEach((cut, i) => drawCut(canvas, cut, names, canvas.bottom + i * canvas.row + (canvas.narrow ? 16 : 4)));
+	cuts.forEach((cut, i) => drawPartition(canvas, cut, names, canvas.bottom + i * canvas.row + (canvas.narrow ? 16 : 4)));
 	canvas.svg.mark = (at) => {
 		canvas.svg.querySelectorAll(".chosen").forEach((line) => line.remove());
 		canvas.line("chosen", at, 18, canvas.height);
@@ -273,22 +273,22 @@ function drawLanes(story, width) {
 	return canvas.svg;
 }
 
-/* The same for who does not see it: who was not well, and when. */
-function tell(story, states, names) {
-	const told = story.nodes.map((node) => {
+/* Describe for screen readers when each node was not serving. */
+function describeChart(timeline, states, names) {
+	const reported = timeline.nodes.map((node) => {
 		const spans = states.get(node).filter((one) => !["serving", "degraded"].includes(one.state));
 		const some = spans.slice(-3).map((one) =>
 			`${STATES[one.state] || one.state} from ${clock(one.from)} for ${span(one.to - one.from)}`);
-		return `${names.get(node)}: ${spans.length > 3 ? "at last " : ""}${list(some) || "serving all the time"}`;
+		return `${names.get(node)}: ${spans.length > 3 ? "most recently " : ""}${list(some) || "serving throughout"}`;
 	});
-	return `${clock(story.from)} to ${clock(story.to)} UTC. ${told.join(". ")}.`;
+	return `${clock(timeline.from)} to ${clock(timeline.to)} UTC. ${reported.join(". ")}.`;
 }
 
-/* Only what the picture has. */
-function drawKey(figure) {
+/* Build a legend of the states that appear in the chart. */
+function drawLegend(figure) {
 	const used = Object.keys(STATES).filter((state) => figure.querySelector(`rect.${state}`));
 	const item = (kind, text) => element("li", {}, element("i", { class: kind }), text);
 	return element("ul", { class: "key" }, used.map((state) => item(state, STATES[state])),
-		figure.querySelector("rect.leads") && item("leads", "leads"),
-		figure.querySelector("rect.cut") && item("cut", "do not hear each other"));
+		figure.querySelector("rect.leads") && item("leads", "leader"),
+		figure.querySelector("rect.cut") && item("cut", "partitioned"));
 }

@@ -1,51 +1,51 @@
 "use strict";
-/* The live page: what one node tells of its cluster, as it comes. Each event of the stream has lines of JSON: those
- * of the flight recorder that are new, then { health, status, load, runbook }; without the last three the node's loop
- * stands still, or is not there yet. Nothing here changes anything. */
+/* Read-only status page with one node's live view of the cluster. Each SSE event contains JSON lines:
+ * new flight recorder events, then { health, status, load, runbook }. Only health is present while the
+ * node is loading or its main loop is stalled. */
 
 const HOUR = 3600e3;
-const SILENCE_MS = 3500; /* the node speaks each second */
-const AGAIN_MS = 3000; /* after a refusal; when a connection breaks the browser comes back by itself */
-const WINDOW = 10; /* seconds that rates and latencies are of */
-const HISTORY = 180; /* seconds that are drawn of them */
+const IDLE_TIMEOUT_MS = 3500; /* the node sends an event every second */
+const RETRY_MS = 3000; /* after an HTTP error; the browser retries broken connections itself */
+const WINDOW = 10; /* seconds over which rates and latencies are computed */
+const HISTORY = 180; /* seconds shown in sparklines */
 const EVENTS_SHOWN = 6;
 const EVENTS_MAX = 3000;
-const OFFERS_MS = 15000; /* what MCP clients find changes seldom */
+const CATALOG_POLL_MS = 15000; /* the catalog rarely changes */
 
 const view = {
 	stream: null,
-	fresh: true, /* it has just begun, and tells everything anew */
-	heard: performance.now(), /* the last word of the node */
+	fresh: true, /* the stream has just opened and will resend all events */
+	lastEventAt: performance.now(), /* time of the last event */
 	health: null,
-	status: null, /* the last one that there was */
-	names: new Map(), /* of members, short */
+	status: null, /* most recent status */
+	names: new Map(), /* full member name -> short name */
 	runbook: "",
 	events: [],
 	loads: [],
 	offers: {},
 };
 
-/* --- Small things ------------------------------------------------------------------------- */
+/* --- Helpers ------------------------------------------------------------------------------ */
 
-/* Without children a part is not there. */
+/* Set the content of a section, and hide the section if it is empty. */
 function fill(id, ...children) {
 	const part = document.getElementById(id);
-	const made = part.cloneNode(false);
-	made.append(...children.flat(3).filter(Boolean));
-	made.hidden = !made.firstChild;
-	morph(part, made);
+	const created = part.cloneNode(false);
+	created.append(...children.flat(3).filter(Boolean));
+	created.hidden = !created.firstChild;
+	morph(part, created);
 }
 
 function name(of) {
 	return view.names.get(of) || of;
 }
 
-/* A column is its head and the class of its cells; rows have their head first. */
+/* Build a table. Each column is [heading, cell class]. The first cell of each row is its header. */
 function table(caption, columns, rows) {
 	const head = ([text, kind]) => element("th", { scope: "col", class: kind }, text);
 	const cell = (one, i) => element(i === 0 ? "th" : "td",
 		{ scope: i === 0 && "row", class: [columns[i][1], one.tone].filter(Boolean).join(" ") || null },
-		one.tone === undefined ? one : one.says);
+		one.tone === undefined ? one : one.content);
 	return element("div", { class: "scrolls", tabindex: "0", role: "region", "aria-label": caption },
 		element("table", {}, element("caption", {}, caption), element("thead", {}, element("tr", {}, columns.map(head))),
 			element("tbody", {}, rows.map((row) => element("tr", {}, row.map(cell))))));
@@ -63,63 +63,63 @@ function bytes(n) {
 	return `${(n / unit[1]).toFixed(n < 10 * unit[1] ? 1 : 0)} ${unit[0]}`;
 }
 
-/* --- The verdict -------------------------------------------------------------------------- */
+/* --- Health summary ----------------------------------------------------------------------- */
 
 const HEADLINES = {
-	ok: (members) => (members.length === 1 ? "This node serves, alone" : `All ${members.length} members serve`),
+	ok: (members) => (members.length === 1 ? "Serving as a single node" : `All ${members.length} members are serving`),
 	member_lost: (members) => `Serving without ${list(members.filter((m) => m.member && !m.heard).map((m) => name(m.name)))}`,
-	link_cut: () => "Serving, with a cut between members",
-	member_not_storing: () => "Serving, but a member stores nothing",
-	disk_full: () => "Reads are served, writes are refused",
+	link_cut: () => "Serving, with a partial partition",
+	member_not_storing: () => "Serving, but a member cannot write to disk",
+	disk_full: () => "Serving reads, rejecting writes",
 	alarm: () => "Serving, with an alarm",
 	loading: () => "This node is loading",
-	standing_still: () => "This node stands still",
+	standing_still: () => "This node is stalled",
 	starting: () => "This node is starting",
 	forming: () => "There is no cluster yet",
-	founding: () => "A new cluster is being founded",
+	founding: () => "Bootstrapping a new cluster",
 	syncing: () => "This node is catching up",
-	left_behind: () => "This node cannot serve: its disk takes nothing",
-	too_few_store: () => "Nobody is served: too few disks take entries",
-	disk_hangs: () => "This node cannot serve: its disk does not answer",
-	http_full: () => "This node serves, and closes connections: too many clients",
-	wrong_cookie: () => "The others refuse this node: it has another cookie",
-	duplicate_name: () => "The others refuse this node: another one has its name",
-	no_majority: () => "This node is cut off, and serves nobody",
-	no_leader: () => "Nobody is served here: there is no leader",
-	state_damaged: () => "This node starts over: its memory changed by itself",
-	removed: () => "This node is no member any more",
+	left_behind: () => "Not serving: disk writes are failing",
+	too_few_store: () => "Not serving: too few members can write to disk",
+	disk_hangs: () => "Not serving: the disk is stalled",
+	http_full: () => "Serving, but the connection limit has been reached",
+	wrong_cookie: () => "Rejected by peers: cookie mismatch",
+	duplicate_name: () => "Rejected by peers: duplicate node name",
+	no_majority: () => "Not serving: this node has lost quorum",
+	no_leader: () => "Not serving: there is no leader",
+	state_damaged: () => "Resyncing after memory corruption",
+	removed: () => "This node was removed from the cluster",
 	stopping: () => "This node is stopping",
 };
-const PASSING = ["loading", "starting", "forming", "founding", "syncing", "stopping"];
+const TRANSIENT_REASONS = ["loading", "starting", "forming", "founding", "syncing", "stopping"];
 
-/* "node1 hears nobody; to serve it has to hear 1. It has been fenced since 12:03:22 UTC, 21 s." */
-function sight(status) {
+/* "node1 can reach no peers; a quorum requires 1. It has been fenced since 12:03:22 UTC, 21 s." */
+function describeQuorum(status) {
 	const others = status.members.length - 1;
 	const heard = status.reachable - 1;
-	const all = ["", "the other one", "both others"][others] || `all ${others} others`;
-	const whom = heard >= others ? all : heard === 0 ? "nobody" : `${heard} of ${others} others`;
-	const lacks = status.reachable < status.needed ? `; to serve it has to hear ${status.needed - 1}` : "";
+	const all = ["", "its peer", "both peers"][others] || `all ${others} peers`;
+	const peerText = heard >= others ? all : heard === 0 ? "no peers" : `${heard} of ${others} peers`;
+	const lacks = status.reachable < status.needed ? `; a quorum requires ${status.needed - 1}` : "";
 	const since = `${clock(status.wall_ms - status.state_age_ms)} UTC, ${span(status.state_age_ms)}`;
-	return `${others > 0 ? `${name(status.node)} hears ${whom}${lacks}. ` : ""}It has been ${status.state} since ${since}.`;
+	return `${others > 0 ? `${name(status.node)} can reach ${peerText}${lacks}. ` : ""}It has been ${status.state} since ${since}.`;
 }
 
-function drawVerdict() {
+function drawHealth() {
 	const { health, status } = view;
-	const well = health.reason === "ok";
-	const tone = well ? "good" : health.ready || PASSING.includes(health.reason) ? "warn" : "bad";
+	const healthy = health.reason === "ok";
+	const tone = healthy ? "good" : health.ready || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad";
 	const headline = (HEADLINES[health.reason] || (() => health.reason))(status ? status.members : []);
 	const mark = { good: "✓", warn: "!", bad: "✕" }[tone];
 	document.title = `${mark} ${name(health.node)}: ${health.reason.replaceAll("_", " ")}`;
 	document.getElementById("verdict").className = `card verdict tone-${tone}`;
 	fill("verdict", element("h1", {}, headline),
-		status && element("p", {}, sight(status)),
-		!well && element("p", {}, prose(`Why: ${brief(health.message, view.names)}.`)),
-		!well && element("p", {}, element("b", {}, "What to do: "), prose(`${health.remedy}. `), runbookLink(view.runbook)));
+		status && element("p", {}, describeQuorum(status)),
+		!healthy && element("p", {}, prose(`Cause: ${shortenNamesIn(health.message, view.names)}.`)),
+		!healthy && element("p", {}, element("b", {}, "What to do: "), prose(`${health.remedy}. `), runbookLink(view.runbook)));
 }
 
 /* --- Alarms ------------------------------------------------------------------------------- */
 
-/* Where the runbooks treat what an alarm tells; its word is the label in the metrics. */
+/* Runbook section for each alarm, keyed by the alarm's metric label. */
 const ALARM_SECTIONS = {
 	disk_full: "RB-009, A member stores nothing",
 	disk_hangs: "RB-009, A disk hangs",
@@ -141,8 +141,8 @@ const ALARM_SECTIONS = {
 };
 const ANY_ALARM = "RB-001, The first five minutes";
 
-/* Those of all members; what several say is said once. */
-function standingAlarms(status) {
+/* Collect the active alarms of all members, merging identical ones. */
+function activeAlarms(status) {
 	const alarms = new Map();
 	for (const m of status.members) {
 		for (const alarm of m.self ? status.alarms : m.heard && m.said ? m.said.alarms : []) {
@@ -155,35 +155,35 @@ function standingAlarms(status) {
 }
 
 function alarmItem(alarm) {
-	return element("li", {}, element("span", { class: "bad" }, "▲ "), prose(brief(alarm.text, view.names)), element("br"),
+	return element("li", {}, element("span", { class: "bad" }, "▲ "), prose(shortenNamesIn(alarm.text, view.names)), element("br"),
 		element("small", {}, `at ${list(alarm.at)}, since ${day(alarm.since_ms)} ${clock(alarm.since_ms)} UTC. `),
 		runbookLink(ALARM_SECTIONS[alarm.word] || ANY_ALARM));
 }
 
 function drawAlarms() {
-	const alarms = standingAlarms(view.status);
+	const alarms = activeAlarms(view.status);
 	fill("alarms", alarms.length > 0 && [element("h2", {}, plural(alarms.length, "alarm")),
 		element("ul", { class: "alarms" }, alarms.map(alarmItem))]);
 }
 
 /* --- Members ------------------------------------------------------------------------------ */
 
-const ROLES = { leader: "leads", learner: "learns", none: "no member" };
-const COLUMNS = [["Member"], ["State"], ["Behind", "number"], ["Disk free", "number"], ["Clients", "number spare"],
+const ROLES = { leader: "leader", learner: "learner", none: "not a member" };
+const COLUMNS = [["Member"], ["State"], ["Lag", "number"], ["Disk free", "number"], ["Clients", "number spare"],
 	["Clock", "number spare"]];
-const SIDE_BY_SIDE = 4; /* members whose two tables have room in a row */
-const PAUSE = { least: 1000, told: 300e3 }; /* which ones are worth a word, and for how long */
+const SIDE_BY_SIDE = 4; /* maximum number of members for which both tables fit in one row */
+const PAUSE = { least: 1000, showFor: 300e3 }; /* shortest pause to show, and for how long, in ms */
 
-/* Who serves in a cluster without some other one is sound itself. */
+/* Show a degraded member as serving, because the fault lies with another member. */
 function memberState(m) {
 	const state = m.state === "degraded" ? "serving" : m.state;
-	const paused = m.said && m.said.paused_ms >= PAUSE.least && m.said.paused_ago_ms < PAUSE.told;
+	const paused = m.said && m.said.paused_ms >= PAUSE.least && m.said.paused_ago_ms < PAUSE.showFor;
 	if (m.refused)
-		return { says: `refused: ${m.refused.replaceAll("_", " ")}`, tone: "bad" };
+		return { content: `rejected: ${m.refused.replaceAll("_", " ")}`, tone: "bad" };
 	if (!m.self && !m.heard)
-		return { says: m.last_contact_ms === null ? "never heard" : `not heard for ${span(m.last_contact_ms)}`, tone: "bad" };
+		return { content: m.last_contact_ms === null ? "never reached" : `unreachable for ${span(m.last_contact_ms)}`, tone: "bad" };
 	return {
-		says: [STATES[state] || state, m.storing ? "" : element("b", { class: "bad" }, ", stores nothing"),
+		content: [STATES[state] || state, m.storing ? "" : element("b", { class: "bad" }, ", cannot write to disk"),
 			paused ? element("small", {}, `, was paused for ${span(m.said.paused_ms)}`) : ""],
 		tone: { fenced: "bad", serving: "good" }[state] || "",
 	};
@@ -207,41 +207,42 @@ function memberRow(m) {
 
 function drawMembers() {
 	fill("members", element("h2", {}, "Members"),
-		table("As each says itself. Behind: entries of the log that it has not applied", COLUMNS,
+		table("As reported by each member. Lag is the number of unapplied log entries", COLUMNS,
 			view.status.members.map(memberRow)));
 }
 
-/* For who sees it, and for who hears it. */
+/* Return a symbol with alternative text for screen readers. */
 function sign(mark, word) {
 	return [element("span", { "aria-hidden": "true" }, mark), element("span", { class: "unseen" }, word)];
 }
 
-function hearingCell(by, of) {
+function connectivityCell(by, of) {
 	const edge = view.status.edges.find((e) => e.to === by.name && e.from === of.name);
 	if (by.name === of.name)
 		return "";
 	if (!edge || edge.up === null)
-		return sign("?", "not known");
-	return { says: [edge.up ? sign("✓ ", "yes, ") : sign("✕ ", "no, "), element("small", {}, span(edge.age_ms))],
+		return sign("?", "unknown");
+	return { content: [edge.up ? sign("✓ ", "yes, ") : sign("✕ ", "no, "), element("small", {}, span(edge.age_ms))],
 		tone: edge.up ? "" : "bad" };
 }
 
-function drawHearing() {
+function drawConnectivity() {
 	const members = view.status.members;
 	document.body.classList.toggle("many", members.length > SIDE_BY_SIDE);
-	fill("hearing", members.length > 1 && [element("h2", {}, "Who hears whom"),
-		table("Each row: whom that member hears, and for how long",
+	fill("hearing", members.length > 1 && [element("h2", {}, "Connectivity"),
+		table("Whether the member in each row receives heartbeats from each peer, and for how long",
 			[["Member"], ...members.map((m) => [name(m.name)])],
-			members.map((by) => [name(by.name), ...members.map((of) => hearingCell(by, of))]))]);
+			members.map((by) => [name(by.name), ...members.map((of) => connectivityCell(by, of))]))]);
 }
 
 /* --- The last hour ------------------------------------------------------------------------ */
 
-/* The node tells its newest lines only: what has no line there has been as it is since the oldest one. */
-function withPresent(status, events) {
+/* The node sends only recent events. Assume that any state without an event has been unchanged since
+ * the oldest one. */
+function withCurrentState(status, events) {
 	const line = { at: events.length ? events[0].at : status.wall_ms, node: status.node };
-	const isTold = (m) => events.some((e) => (e.event === "seen" && e.peer === m.name) || (m.self && e.event === "state"));
-	const states = status.members.filter((m) => m.state && !isTold(m))
+	const hasEvent = (m) => events.some((e) => (e.event === "seen" && e.peer === m.name) || (m.self && e.event === "state"));
+	const states = status.members.filter((m) => m.state && !hasEvent(m))
 		.map((m) => ({ ...line, event: "seen", peer: m.name, to: m.state }));
 	const leads = events.some((e) => e.event === "leader") ? []
 		: [{ ...line, event: "leader", peer: status.leader, term: status.raft.term }];
@@ -253,20 +254,20 @@ function drawHour() {
 	const to = status.wall_ms;
 	const from = Math.max(to - HOUR, Math.min(events.length ? events[0].at : to, to - 10e3));
 	const nodes = status.members.map((m) => m.name);
-	const story = { from, to, nodes, silent: [], witness: status.node, events: withPresent(status, events) };
-	const picture = drawLanes(story, Math.max(300, document.getElementById("hour").clientWidth - 34));
-	const loud = events.filter((e) => e.at >= from && isLoud(e)).slice(-EVENTS_SHOWN).reverse();
+	const timeline = { from, to, nodes, silent: [], witness: status.node, events: withCurrentState(status, events) };
+	const chart = drawLanes(timeline, Math.max(300, document.getElementById("hour").clientWidth - 34));
+	const important = events.filter((e) => e.at >= from && isImportant(e)).slice(-EVENTS_SHOWN).reverse();
 	fill("hour", element("h2", {}, to - from === HOUR ? "The last hour" : `The last ${span(to - from)}`,
-		element("small", {}, `as ${name(status.node)} saw it, UTC`)),
-	picture, drawKey(picture),
-	loud.length > 0 && element("ul", { class: "alarms events" }, loud.map((e) =>
-		element("li", {}, element("small", {}, `${clock(e.at, 12)} `), words(e, names)))));
+		element("small", {}, `as seen by ${name(status.node)}, UTC`)),
+	chart, drawLegend(chart),
+	important.length > 0 && element("ul", { class: "alarms events" }, important.map((e) =>
+		element("li", {}, element("small", {}, `${clock(e.at, 12)} `), describeEvent(e, names)))));
 }
 
 /* --- Load --------------------------------------------------------------------------------- */
 
-/* Of a histogram, in the seconds before the newest moment, or before one that is `back` older. */
-function growth(kind, seconds, back = 0) {
+/* Return the increase of a histogram over `seconds`, ending `back` samples before the newest. */
+function histogramDelta(kind, seconds, back = 0) {
 	const at = view.loads.length - 1 - back;
 	const now = view.loads[at];
 	const then = view.loads[Math.max(0, at - seconds)];
@@ -281,7 +282,7 @@ function rate({ counts, seconds }) {
 	return seconds > 0 ? sum(counts) / seconds : 0;
 }
 
-/* The upper bound of the bucket that has it. */
+/* Format the upper bound of the bucket that contains the quantile. */
 function quantile(counts, part) {
 	const bounds = view.loads[0].load.bounds_us;
 	let left = sum(counts) * part;
@@ -290,7 +291,7 @@ function quantile(counts, part) {
 }
 
 function spark(kind) {
-	const values = view.loads.slice(1).map((_, i, all) => rate(growth(kind, 1, all.length - 1 - i)));
+	const values = view.loads.slice(1).map((_, i, all) => rate(histogramDelta(kind, 1, all.length - 1 - i)));
 	const most = Math.max(1, ...values);
 	const points = values.map((value, i) => `${HISTORY - values.length + i},${(27 - (value / most) * 25).toFixed(1)}`);
 	const svg = shape("svg", { class: "spark", viewBox: `0 0 ${HISTORY} 28`, preserveAspectRatio: "none", "aria-hidden": "true" });
@@ -305,19 +306,19 @@ function figure(what, value, ...more) {
 }
 
 function loadFigure([kind, what]) {
-	const last = growth(kind, WINDOW);
+	const last = histogramDelta(kind, WINDOW);
 	const took = [0.5, 0.99].map((part) => `p${part * 100} ${quantile(last.counts, part)}`);
-	return figure(what, rate(last), element("small", {}, "a second"), spark(kind),
-		(sum(last.counts) > 0 ? took : ["none now"]).map((one) => element("small", { class: "took" }, one)));
+	return figure(what, rate(last), element("small", {}, "per second"), spark(kind),
+		(sum(last.counts) > 0 ? took : ["idle"]).map((one) => element("small", { class: "took" }, one)));
 }
 
 function drawLoad() {
 	const kinds = [["mcp", "MCP requests"], ["operations", "Other operations"], ["disk", "Writes to disk"]];
-	fill("load", element("h2", {}, "Load of this node ", element("small", {}, `the last ${WINDOW} s`)),
+	fill("load", element("h2", {}, "Node load ", element("small", {}, `the last ${WINDOW} s`)),
 		element("dl", { class: "figures" }, kinds.map(loadFigure)));
 }
 
-/* --- For MCP clients ---------------------------------------------------------------------- */
+/* --- MCP gateway -------------------------------------------------------------------------- */
 
 const KINDS = {
 	tools: "tool",
@@ -327,97 +328,97 @@ const KINDS = {
 	skills: "skill",
 };
 
-const SERVER_COLUMNS = [["Server"], ["State"], ["Clients", "number"], ["Calls", "number spare"], ["99 % within", "number"],
+const SERVER_COLUMNS = [["Server"], ["State"], ["Clients", "number"], ["Calls", "number spare"], ["p99 latency", "number"],
 	["Restarts", "number spare"]];
 
-/* What failed says why; what works need not say anything. */
+/* Build the row of an upstream, including the reason if it has failed. */
 function serverRow(server) {
 	const failed = server.state === "failed";
 	return [[server.name, server.version && element("small", {}, ` ${server.version}`)],
-		{ says: [server.state, element("small", {}, ` ${span(server.state_ms)}`),
+		{ content: [server.state, element("small", {}, ` ${span(server.state_ms)}`),
 			failed && server.why && element("div", { class: "spare" }, server.why)], tone: failed ? "bad" : "" },
 		server.clients, server.calls_done, server.p99_ms === null ? "" : span(server.p99_ms), server.restarts || ""];
 }
 
 function drawServers() {
 	const servers = view.status.upstreams || [];
-	fill("servers", servers.length > 0 && [element("h2", {}, "MCP servers behind this node"),
-		table("Each client has a process of his own, at one node", SERVER_COLUMNS, servers.map(serverRow))]);
+	fill("servers", servers.length > 0 && [element("h2", {}, "Upstream servers"),
+		table("By default, each client has its own instance on one node", SERVER_COLUMNS, servers.map(serverRow))]);
 }
 
-function drawOffers() {
+function drawCatalog() {
 	const kinds = Object.entries(view.offers).map(([kind, names]) => [KINDS[kind], Object.keys(names)]);
 	const load = view.loads[view.loads.length - 1].load;
-	fill("offers", element("h2", {}, "For MCP clients"),
-		element("dl", { class: "figures" }, figure("Sessions of the cluster", view.status.store.sessions),
-			figure("HTTP connections here", load.connections)),
+	fill("offers", element("h2", {}, "MCP gateway"),
+		element("dl", { class: "figures" }, figure("Cluster sessions", view.status.store.sessions),
+			figure("HTTP connections to this node", load.connections)),
 		kinds.filter(([, names]) => names.length > 0).map(([kind, names]) =>
 			element("details", {}, element("summary", {}, plural(names.length, kind)),
 				element("ul", { class: "names" }, names.map((one) => element("li", {}, one))))));
 }
 
-async function askForOffers() {
-	const answer = document.hidden ? null : await fetch("page/offers").catch(() => null);
-	if (answer && answer.ok)
-		view.offers = await answer.json();
+async function fetchCatalog() {
+	const response = document.hidden ? null : await fetch("page/offers").catch(() => null);
+	if (response && response.ok)
+		view.offers = await response.json();
 }
 
-/* --- All ---------------------------------------------------------------------------------- */
+/* --- Page updates ------------------------------------------------------------------------- */
 
 function drawAbout() {
 	const { status } = view;
 	const link = (href, text) => element("a", { href }, text);
 	fill("whose", element("b", {}, status.node),
 		status.cluster_id && element("span", { class: "spare" }, ` of cluster ${status.cluster_id.slice(0, 8)}`));
-	fill("about", `erlmcp ${status.software}, up for ${span(status.uptime_ms)}. This page changes nothing. As text: `,
+	fill("about", `erlmcp ${status.software}, up for ${span(status.uptime_ms)}. This page is read-only. As text: `,
 		link("health", "health"), ", ", link("metrics", "metrics"), ". ", link("page/runbook.html", "Runbooks"), ".");
 }
 
-/* The browser's own view of the node: is it there at all? */
-function drawPulse() {
-	const lost = performance.now() - view.heard > SILENCE_MS;
+/* Show whether the browser is connected to the node. */
+function drawConnection() {
+	const lost = performance.now() - view.lastEventAt > IDLE_TIMEOUT_MS;
 	const last = view.status && `${clock(view.status.wall_ms)} UTC`;
 	document.body.classList.toggle("lost", lost);
 	fill("pulse", lost ? "no connection" : last ? `live, ${last}` : "connecting");
-	fill("silence", lost && [element("h2", {}, "This browser does not reach the node"),
-		element("p", {}, last ? `All below is as it was at ${last}. ` : "",
-			"The node, its host or the way there is down: ask another node. This page tries again by itself.")]);
+	fill("silence", lost && [element("h2", {}, "Cannot connect to the node"),
+		element("p", {}, last ? `Last updated at ${last}. ` : "",
+			"The node, its host or the network is down. Try another node. This page reconnects automatically.")]);
 }
 
 function draw() {
 	if (view.health)
-		drawVerdict();
-	drawPulse();
+		drawHealth();
+	drawConnection();
 	if (view.status)
-		[drawAlarms, drawMembers, drawHearing, drawHour, drawLoad, drawServers, drawOffers, drawAbout].forEach((part) => part());
+		[drawAlarms, drawMembers, drawConnectivity, drawHour, drawLoad, drawServers, drawCatalog, drawAbout].forEach((part) => part());
 }
 
-function take(line) {
-	const told = JSON.parse(line);
-	if (told.event) {
-		view.events.push({ ...told, at: told.wall_ms });
+function applyLine(line) {
+	const reported = JSON.parse(line);
+	if (reported.event) {
+		view.events.push({ ...reported, at: reported.wall_ms });
 		return;
 	}
-	view.health = told.health;
-	if (!told.status)
+	view.health = reported.health;
+	if (!reported.status)
 		return;
-	view.status = told.status;
-	view.runbook = told.runbook;
-	view.names = shorten(told.status.members.map((m) => m.name));
-	view.loads = [...view.loads, { at: told.status.wall_ms, load: told.load }].slice(-HISTORY);
+	view.status = reported.status;
+	view.runbook = reported.runbook;
+	view.names = shorten(reported.status.members.map((m) => m.name));
+	view.loads = [...view.loads, { at: reported.status.wall_ms, load: reported.load }].slice(-HISTORY);
 	view.events = view.events.slice(-EVENTS_MAX);
-	view.events.forEach((event) => (event.node = told.status.node));
+	view.events.forEach((event) => (event.node = reported.status.node));
 }
 
-function hear(message) {
+function onMessage(message) {
 	if (view.fresh)
 		Object.assign(view, { fresh: false, events: [], loads: [] });
-	view.heard = performance.now();
-	message.data.split("\n").forEach(take);
+	view.lastEventAt = performance.now();
+	message.data.split("\n").forEach(applyLine);
 	draw();
 }
 
-/* Who does not look costs nothing. */
+/* Open the event stream, or close it while the tab is hidden to avoid load on the node. */
 function follow() {
 	if (view.stream)
 		view.stream.close();
@@ -425,13 +426,13 @@ function follow() {
 	if (!view.stream)
 		return;
 	view.stream.onopen = () => (view.fresh = true);
-	view.stream.onmessage = hear;
-	view.stream.onerror = ({ target }) => target.readyState === EventSource.CLOSED && setTimeout(follow, AGAIN_MS);
-	askForOffers();
+	view.stream.onmessage = onMessage;
+	view.stream.onerror = ({ target }) => target.readyState === EventSource.CLOSED && setTimeout(follow, RETRY_MS);
+	fetchCatalog();
 }
 
 document.addEventListener("visibilitychange", follow);
 window.addEventListener("resize", draw);
-setInterval(drawPulse, 1000);
-setInterval(askForOffers, OFFERS_MS);
+setInterval(drawConnection, 1000);
+setInterval(fetchCatalog, CATALOG_POLL_MS);
 follow();

@@ -1,5 +1,5 @@
 "use strict";
-/* A runbook for who cannot get at it elsewhere now: the node has them all. Knows as much of Markdown as they use. */
+/* Viewer for the runbooks embedded in the node. Supports only the Markdown that they use. */
 
 const BOOKS = {
 	"RB-001": "INCIDENT_RESPONSE.md",
@@ -12,7 +12,7 @@ const BOOKS = {
 	Sessions: "SESSION_FAILOVER.md",
 };
 
-/* Links lead to other runbooks, or to a place here; files that the node does not have are only named. */
+/* Link to another runbook or an anchor. Links to files that are not embedded become plain text. */
 function link(text, target) {
 	const [file, anchor] = target.split("#");
 	const book = Object.keys(BOOKS).find((one) => BOOKS[one] === file);
@@ -34,7 +34,7 @@ function inline(text) {
 	});
 }
 
-/* As sites that show Markdown name them. */
+/* Derive a GitHub-style anchor from a heading. */
 function anchorOf(heading) {
 	return heading.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-");
 }
@@ -43,7 +43,8 @@ const cells = (row) => row.trim().replace(/^\||\|$/g, "").split(/(?<!\\)\|/).map
 
 let tables = 0;
 
-/* Each takes what begins with its lines, and returns an element. */
+/* Block parsers: a pattern for the first line, and a function that consumes the block and returns an
+ * element. */
 const BLOCKS = [
 	[/^```/, (lines) => {
 		const end = lines.indexOf("```", 1);
@@ -53,9 +54,9 @@ const BLOCKS = [
 		const [, marks, text] = lines.shift().match(/^(#+) (.*)$/);
 		return element(`h${Math.min(3, marks.length)}`, { id: anchorOf(text), "data-text": text }, ...inline(text));
 	}],
-	[/^ {4}/, (lines) => element("pre", { tabindex: "0" }, taken(lines, /^( {4}|$)/).join("\n").replace(/^ {4}/gm, "").trimEnd())],
+	[/^ {4}/, (lines) => element("pre", { tabindex: "0" }, takeLines(lines, /^( {4}|$)/).join("\n").replace(/^ {4}/gm, "").trimEnd())],
 	[/^\|/, (lines) => {
-		const [head, , ...rows] = taken(lines, /^\|/);
+		const [head, , ...rows] = takeLines(lines, /^\|/);
 		const label = `table ${(tables += 1)}`;
 		return element("div", { class: "scrolls", tabindex: "0", role: "region", "aria-label": label }, element("table", {},
 			element("thead", {}, element("tr", {}, cells(head).map((cell) => element("th", { scope: "col" }, ...cell)))),
@@ -63,31 +64,31 @@ const BLOCKS = [
 	}],
 	[/^([*-]|\d+\.) /, (lines) => {
 		const kind = /^\d/.test(lines[0]) ? "ol" : "ul";
-		const items = taken(lines, /^([*-]|\d+\.|  ) ?/).join("\n").split(/\n(?=[*-] |\d+\. )/);
+		const items = takeLines(lines, /^([*-]|\d+\.|  ) ?/).join("\n").split(/\n(?=[*-] |\d+\. )/);
 		return element(kind, {}, items.map((item) => element("li", {}, ...inline(item.replace(/^([*-]|\d+\.) /, "").replace(/\s+/g, " ")))));
 	}],
-	[/./, (lines) => element("p", {}, ...inline(taken(lines, /^(?!```|#|\||[*-] |\d+\. |$)/).join(" ")))],
+	[/./, (lines) => element("p", {}, ...inline(takeLines(lines, /^(?!```|#|\||[*-] |\d+\. |$)/).join(" ")))],
 ];
 
-function taken(lines, pattern) {
+function takeLines(lines, pattern) {
 	const end = lines.findIndex((line, i) => i > 0 && !pattern.test(line));
 	return lines.splice(0, end < 0 ? lines.length : end);
 }
 
 function render(text) {
 	const lines = text.replace(/<!--.*?-->/gs, "").split("\n");
-	const made = [];
+	const created = [];
 	while (lines.length) {
 		const block = BLOCKS.find(([begins]) => begins.test(lines[0]));
 		if (block)
-			made.push(block[1](lines));
+			created.push(block[1](lines));
 		else
 			lines.shift();
 	}
-	return made;
+	return created;
 }
 
-/* The place is an anchor, or the heading as the node names it. */
+/* Scroll to a URL fragment, which is either an anchor or the start of a heading. */
 function goTo(place) {
 	const wanted = decodeURIComponent(place.slice(1));
 	const named = [...document.querySelectorAll("[data-text]")].find((one) => one.dataset.text.startsWith(wanted));
@@ -100,8 +101,8 @@ async function open() {
 	const book = BOOKS[location.search.slice(1)] ? location.search.slice(1) : "RB-001";
 	const link = (one) => element("a", { href: `?${one}`, "aria-current": one === book && "page" }, one);
 	document.getElementById("others").append(...Object.keys(BOOKS).flatMap((one) => [link(one), " "]));
-	const answer = await fetch(BOOKS[book]);
-	document.getElementById("text").replaceChildren(...render(await answer.text()));
+	const response = await fetch(BOOKS[book]);
+	document.getElementById("text").replaceChildren(...render(await response.text()));
 	document.title = document.querySelector("h1").textContent;
 	goTo(location.hash);
 }

@@ -1,30 +1,30 @@
 "use strict";
-/* What all pages need: elements, and times and names as a person reads them. Text of others only ever becomes text. */
+/* Shared DOM and formatting helpers. Untrusted strings are only inserted as text, never as HTML. */
 
 /* element("a", {href: "..."}, "text", child, ...): null and false are left out. */
 function element(name, attributes, ...children) {
-	const made = document.createElement(name);
+	const created = document.createElement(name);
 	for (const [key, value] of Object.entries(attributes || {})) {
 		if (value !== null && value !== false && value !== undefined)
-			made.setAttribute(key, value === true ? "" : value);
+			created.setAttribute(key, value === true ? "" : value);
 	}
-	made.append(...children.flat(3).filter((child) => child !== null && child !== false && child !== undefined));
-	return made;
+	created.append(...children.flat(3).filter((child) => child !== null && child !== false && child !== undefined));
+	return created;
 }
 
-/* Make `old` like `made` and touch nothing that is so already: a reader's place, a selection and an opened detail stay. */
-function morph(old, made) {
+/* Update `old` to match `created` in place, preserving scroll position, selection and open details. */
+function morph(old, created) {
 	for (const { name } of [...old.attributes]) {
-		if (!made.hasAttribute(name) && name !== "open")
+		if (!created.hasAttribute(name) && name !== "open")
 			old.removeAttribute(name);
 	}
-	for (const { name, value } of made.attributes) {
+	for (const { name, value } of created.attributes) {
 		if (old.getAttribute(name) !== value)
 			old.setAttribute(name, value);
 	}
-	while (old.childNodes.length > made.childNodes.length)
+	while (old.childNodes.length > created.childNodes.length)
 		old.lastChild.remove();
-	[...made.childNodes].forEach((child, i) => {
+	[...created.childNodes].forEach((child, i) => {
 		const there = old.childNodes[i];
 		if (!there)
 			old.append(child);
@@ -37,7 +37,7 @@ function morph(old, made) {
 	});
 }
 
-/* Commands stand between backticks in the node's sentences. */
+/* Render text between backticks as code. */
 function prose(text) {
 	return text.split("`").map((part, i) => (i % 2 ? element("code", {}, part) : part));
 }
@@ -68,15 +68,15 @@ function list(words) {
 	return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words[words.length - 1]}`;
 }
 
-/* Sentences of the node name nodes in full: shorter, where that is clear. */
-function brief(text, names) {
+/* Replace full node names in a message with their short forms. */
+function shortenNamesIn(text, names) {
 	let short = text;
 	for (const [full, name] of names)
 		short = short.replaceAll(full, name);
 	return short;
 }
 
-/* Node names without what all of them have in common, as far as they stay different: erlmcp@node1.example.org -> node1. */
+/* Map node names to unambiguous short forms: erlmcp@node1.example.org -> node1. */
 function shorten(names) {
 	const hosts = names.map((name) => name.slice(name.indexOf("@") + 1));
 	const bare = hosts.map((host) => (/^[0-9.:]+$/.test(host) ? host : host.split(".")[0]));
@@ -85,30 +85,30 @@ function shorten(names) {
 	return new Map(names.map((name, i) => [name, chosen[i]]));
 }
 
-/* One line of a flight recorder in words. */
-function words(event, names) {
+/* Describe a flight recorder event. */
+function describeEvent(event, names) {
 	const peer = names.get(event.peer) || event.peer || "";
-	const why = event.why ? `: ${brief(event.why, names)}` : "";
-	const tells = {
+	const why = event.why ? `: ${shortenNamesIn(event.why, names)}` : "";
+	const formatters = {
 		state: () => `${event.from} → ${event.to}${why}`,
-		member: () => (event.up ? `hears ${peer} again` : `has lost ${peer}${why}`),
-		leader: () => (!peer ? `knows no leader in term ${event.term}`
-			: event.peer === event.node ? `leads term ${event.term}` : `follows ${peer} in term ${event.term}`),
-		leader_dead: () => `knows that the process of ${peer}, its leader, is dead`,
+		member: () => (event.up ? `${peer} is reachable` : `${peer} is unreachable${why}`),
+		leader: () => (!peer ? `no known leader in term ${event.term}`
+			: event.peer === event.node ? `leader in term ${event.term}` : `follows ${peer} in term ${event.term}`),
+		leader_dead: () => `leader ${peer} has exited`,
 		vote: () => `votes for ${event.peer === event.node ? "itself" : peer} in term ${event.term}`,
 		seen: () => `sees ${peer} ${event.to}`,
-		start: () => `starts: version ${event.version}, start number ${event.boot}`,
+		start: () => `starts: version ${event.version}, boot ${event.boot}`,
 		stop: () => `stops with exit code ${event.exit_code}${why}`,
 		paused: () => `${event.busy ? "was busy" : "was paused"} for ${span(event.span_us / 1000)}`,
-		alarm: () => (event.up ? `alarm${why}` : `alarm over${why}`),
-		countdown: () => `countdown of a minority ${event.up ? "begins" : "ends"}${why}`,
+		alarm: () => (event.up ? `alarm${why}` : `alarm cleared${why}`),
+		countdown: () => `minority shutdown countdown ${event.up ? "begins" : "ends"}${why}`,
 		shutdown: () => (event.force === 0 ? "would shut down now, if FORCE_SHUTDOWN were true" : "shuts down") + why,
 	};
-	return (tells[event.event] || (() => event.event + why))();
+	return (formatters[event.event] || (() => event.event + why))();
 }
 
-/* What a person wants to hear of first. */
-function isLoud(event) {
+/* Return whether an event is important enough to show by default. */
+function isImportant(event) {
 	return event.event === "leader" ? event.peer === event.node
 		: event.event === "state" ? event.to === "fenced" || event.from === "fenced"
 		: ["alarm", "writes", "start", "stop", "fatal", "shutdown", "change", "founded", "set_aside"].includes(event.event)

@@ -97,10 +97,10 @@ def test_package():
         code, text = in_copy(package(os.path.join(directory, "out")), INSTALL + REMOVE)
     assert code == 0, text
     lines = iter(text.splitlines())
-    for wanted in ("set the cluster in /etc/erlmcp/erlmcp.env", "man1/erlmcp-admin.1.gz",
+    for wanted in ("configure the cluster in /etc/erlmcp/erlmcp.env", "man1/erlmcp-admin.1.gz",
                    "completions/erlmcp-admin", "erlmcp 750", "root 640", "0",
                    "erlmcp@127.0.0.1: serving", "1", "programs are gone", "settings and data stay",
-                   "the node's data stay in /var/lib/erlmcp", "data stay"):
+                   "keeping the node's data in /var/lib/erlmcp", "data stay"):
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
 
 

@@ -105,7 +105,7 @@ esac
 """)
         os.chmod(path, 0o755)
         code, text, calls = scale(directory, "4")
-        assert code == 0 and "erlmcp@erlmcp-3.x joins\n4 members\n" == text, text
+        assert code == 0 and "adding erlmcp@erlmcp-3.x\n4 members\n" == text, text
         assert [call for call in calls if "scale" in call] == [
             "scale statefulset erlmcp --replicas=4"], calls
         assert len([call for call in calls if "cluster status" in call]) == 4, calls

@@ -56,10 +56,10 @@ def isolate_and_check(lab, node, browser):
             self.disconnect();
         }).observe(document.getElementById('verdict'), {subtree: true, childList: true, characterData: true});""")
     lab.isolate(node)
-    headline(browser, "This node is cut off, and serves nobody")
+    headline(browser, "Not serving: this node has lost quorum")
     wait_until(lambda: shown_after_ms(browser) is not None, 10, "the page records the display delay")
-    assert "hears nobody" in browser.text("#verdict") and "RB-008" in browser.text("#verdict")
-    browser.await_text("not heard for", "#members")
+    assert "can reach no peers" in browser.text("#verdict") and "RB-008" in browser.text("#verdict")
+    browser.await_text("unreachable for", "#members")
     assert browser.text("#hearing").count("✕") == 2 and browser.text("#hearing").count("?") == 4
 
 
@@ -72,7 +72,7 @@ def test_live():
         browser = Browser(node)
         browser.size(**DESKTOP)
         browser.open(URL)
-        headline(browser, "All 3 members serve")
+        headline(browser, "All 3 members are serving")
         browser.await_text("6 tools", "#offers")
         assert node.name in browser.text("#whose") and browser.text("#hearing").count("✓") == 6
         check(browser, "light")
@@ -87,13 +87,13 @@ def test_live():
                 save_screenshot(browser, "cut")
                 check(browser, "dark", "light")
             lab.heal()
-            headline(browser, "All 3 members serve")
+            headline(browser, "All 3 members are serving")
         assert min(shown) <= 1000, shown
 
         node.insist(WORK)
         lab.others(node)[0].kill9()
         headline(browser, "Serving without")
-        wait_until(lambda: re.search(r"not heard for [2-9]\S* s", browser.text("#members")), 30, "the outage lasts two seconds")
+        wait_until(lambda: re.search(r"unreachable for [2-9]\S* s", browser.text("#members")), 30, "the outage lasts two seconds")
         save_screenshot(browser, "live")
         browser.size(**PHONE)
         assert browser.run("return document.documentElement.scrollWidth") <= PHONE["width"]
@@ -102,7 +102,7 @@ def test_live():
 
         # The page must indicate that its data is stale.
         node.kill9()
-        browser.await_text("This browser does not reach the node", "#silence")
+        browser.await_text("Cannot connect to the node", "#silence")
         found = browser.faults()
         assert not found, found
         browser.errors()  # discard the expected connection errors
@@ -195,7 +195,7 @@ def test_timeline():
         browser.open(f"file://{path}")
         short = {one: one.name.split("@")[1] for one in lab.nodes}
         output = browser.text("#summary")
-        for expected in (f"{short[node]} led", f"the process of {short[other]} ended", f"{short[other]} did not answer"):
+        for expected in (f"{short[node]} led", f"the process of {short[other]} ended", f"{short[other]} did not respond"):
             assert expected in output, (expected, output)
         states = browser.run("return [...new Set([...document.querySelectorAll('rect')].map((r) => r.className.baseVal))]")
         assert {"serving", "degraded", "fenced", "gone", "leads", "cut"} <= set(states), states

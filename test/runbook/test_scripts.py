@@ -134,10 +134,10 @@ def test_quorum_size_is_only_stricter():
 
 def test_health_check():
     """the health check is one line and an exit code"""
-    equal(FakeHost(MAJORITY).run(CHECK), (0, "healthy: degraded (2 members in sight, 2 needed)\n"))
+    equal(FakeHost(MAJORITY).run(CHECK), (0, "healthy: degraded (2 reachable, quorum is 2)\n"))
     equal(FakeHost(MINORITY).run(CHECK),
-          (1, "unhealthy: minority partition, fenced (1 members in sight, 2 needed)\n"))
-    equal(FakeHost(FORMING).run(CHECK), (1, "unhealthy: forming (1 members in sight, 2 needed)\n"))
+          (1, "unhealthy: minority partition, fenced (1 reachable, quorum is 2)\n"))
+    equal(FakeHost(FORMING).run(CHECK), (1, "unhealthy: forming (1 reachable, quorum is 2)\n"))
     code, text = FakeHost(local=False, docker=False).run(CHECK)
     equal((code, text.count("\n")), (1, 1))
 

@@ -1,12 +1,12 @@
-# Three nodes in front of MCP servers that are programs for Node.js. `make image-nodejs` makes the image;
-# doc/operations/docker.md explains.
+# Three nodes with stdio upstreams that run on Node.js. Build the image with `make image-nodejs`.
+# See doc/operations/docker.md.
 #
-# From the environment, or a file .env beside this one:
-#   ERLANG_COOKIE   the cluster's secret (needed)
-#   MCP_SERVERS     folder with mcp.json, the file of servers (./servers)
+# Variables, read from the environment or from .env in this directory:
+#   ERLANG_COOKIE   the cluster's secret (required)
+#   MCP_SERVERS     directory containing mcp.json, which lists the upstreams (./servers)
 #   ERLMCP_VERSION  tag of the image (latest)
 #
-# HTTP is published to this host alone, 8080 to 8082, one port a node: /mcp, /health, /metrics.
+# HTTP is published on loopback only, one port per node (8080 to 8082): /mcp, /health, /metrics.
 
 x-node: &node
   image: erlmcp:${ERLMCP_VERSION:-latest}-nodejs
@@ -18,9 +18,9 @@ x-node: &node
   stop_grace_period: 15s
 
 x-environment: &environment
-  ERLANG_COOKIE: ${ERLANG_COOKIE:?is the secret of the cluster and has to be set}
+  ERLANG_COOKIE: ${ERLANG_COOKIE:?must be set to the cluster secret}
   ERLMCP_SEED_NODES: erlmcp@mcp1,erlmcp@mcp2,erlmcp@mcp3
-  # Through a published port even this host's own clients come from outside the container.
+  # Connections through a published port appear remote, even when they come from this host.
   ERLMCP_MCP_OPEN: "true"
   ERLMCP_MCP_CONFIG: /etc/erlmcp/mcp.json
 

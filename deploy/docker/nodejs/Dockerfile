@@ -1,7 +1,7 @@
-# The image with Node.js, for MCP servers that are programs: the small one, and on top of it what
-# `make image-nodejs` assembled from this machine's packages.
+# The base image plus Node.js, for stdio upstreams. `make image-nodejs` assembles the additional
+# files from the build host's packages.
 ARG VERSION=latest
 FROM erlmcp:$VERSION
 ADD root.tar /
-# A volume goes here: programs that npx has downloaded are in it, and what servers keep in their home.
+# Mount a volume here to keep the npx cache and the upstreams' home directory.
 ENV HOME=/var/cache/erlmcp

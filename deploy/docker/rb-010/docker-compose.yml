@@ -1,28 +1,28 @@
 # Three nodes with the names of RB-010: containers erlmcp_node1 to erlmcp_node3 on the
-# network erlmcp-net. `make image` makes the image; doc/operations/docker.md explains.
+# network erlmcp-net. Build the image with `make image`. See doc/operations/docker.md.
 #
-# From the environment, or a file .env beside this one:
-#   ERLANG_COOKIE       the cluster's secret (needed)
+# Variables, read from the environment or from .env in this directory:
+#   ERLANG_COOKIE       the cluster's secret (required)
 #   ERLMCP_QUORUM_SIZE  total number of nodes (3)
 #   SHUTDOWN_DELAY      seconds that a minority waits before it stops (10)
-#   FORCE_SHUTDOWN      true: a minority really stops (false)
-#   ERLMCP_MCP_OPERATOR true: MCP clients find the state of the cluster, and the runbooks (false)
+#   FORCE_SHUTDOWN      true: shut down nodes in a minority (false)
+#   ERLMCP_MCP_OPERATOR true: expose cluster status and runbooks to MCP clients (false)
 #   ERLMCP_VERSION      tag of the image (latest)
 #
-# HTTP is published to this host alone, 8080 to 8082, one port a node: /mcp, /health, /metrics.
+# HTTP is published on loopback only, one port per node (8080 to 8082): /mcp, /health, /metrics.
 
 x-node: &node
   image: erlmcp:${ERLMCP_VERSION:-latest}
-  # A crashed node comes back. A node that ended by its own decision (minority, stop, removed)
-  # ends with 0, and stays down until it is started.
+  # Restart after a crash. A deliberate exit (minority shutdown, stop, removal) has code 0, so the
+  # node stays down until it is started manually.
   restart: on-failure
   networks: [cluster]
-  # What tc and ping are given by their file capabilities; the node itself has none.
+  # Needed for the file capabilities of tc and ping. The node itself has no capabilities.
   cap_drop: [ALL]
   cap_add: [NET_ADMIN, NET_RAW]
   read_only: true
   tmpfs: [/tmp]
-  # Time to hand leadership over before a stop.
+  # Allow time to transfer leadership.
   stop_grace_period: 15s
   healthcheck:
     test: ["CMD", "/opt/erlmcp/scripts/check-partition.sh"]
@@ -32,12 +32,12 @@ x-node: &node
     start_period: 60s
 
 x-environment: &environment
-  ERLANG_COOKIE: ${ERLANG_COOKIE:?is the secret of the cluster and has to be set}
+  ERLANG_COOKIE: ${ERLANG_COOKIE:?must be set to the cluster secret}
   ERLMCP_SEED_NODES: erlmcp@erlmcp_node1,erlmcp@erlmcp_node2,erlmcp@erlmcp_node3
   ERLMCP_QUORUM_SIZE: ${ERLMCP_QUORUM_SIZE:-3}
   SHUTDOWN_DELAY: ${SHUTDOWN_DELAY:-10}
   FORCE_SHUTDOWN: ${FORCE_SHUTDOWN:-false}
-  # Through a published port even this host's own clients come from outside the container.
+  # Connections through a published port appear remote, even when they come from this host.
   ERLMCP_MCP_OPEN: "true"
   ERLMCP_MCP_OPERATOR: ${ERLMCP_MCP_OPERATOR:-false}
 

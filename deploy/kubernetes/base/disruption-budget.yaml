@@ -1,4 +1,4 @@
-# Drains take one member at a time.
+# Evict at most one member at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

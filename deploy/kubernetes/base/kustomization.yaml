@@ -15,9 +15,9 @@ configMapGenerator:
     literals:
       - ERLMCP_SEED_NODES=erlmcp@erlmcp-0.erlmcp-prod.erlmcp-prod.svc.cluster.local,erlmcp@erlmcp-1.erlmcp-prod.erlmcp-prod.svc.cluster.local,erlmcp@erlmcp-2.erlmcp-prod.erlmcp-prod.svc.cluster.local
       - ERLMCP_QUORUM_SIZE=3
-      - FOUNDERS=3 # pods from number 3 on join them
+      - FOUNDERS=3 # pods with ordinal 3 or higher join the existing cluster
       - ERLMCP_DIST_LISTEN_MIN=9100
       - ERLMCP_DIST_LISTEN_MAX=9100
-      - ERLMCP_DATA_DIR=/opt/erlmcp/data/node # made by the node, for itself alone; Kubernetes opens the volume's own
+      - ERLMCP_DATA_DIR=/opt/erlmcp/data/node # private subdirectory: Kubernetes makes the volume root group-writable
       - ERLMCP_LOG_FORMAT=json
-      - ERLMCP_MCP_OPEN=true # to whom the policy erlmcp-clients lets in
+      - ERLMCP_MCP_OPEN=true # the erlmcp-clients network policy restricts access

@@ -1,4 +1,4 @@
-# RB-010, prevention: members speak to members, on EPMD and on the one port of the distribution.
+# Allow EPMD and distribution traffic between members (RB-010, Prevention).
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -31,8 +31,8 @@ spec:
         - protocol: TCP
           port: 9100
 ---
-# Members look each other's addresses up, wherever that is answered: in kube-system, by a cache on the node
-# (NodeLocal DNSCache, which no selector of pods finds), or by OpenShift's own on port 5353.
+# Allow DNS to any destination: kube-system, NodeLocal DNSCache (which no pod selector matches) or
+# OpenShift DNS on port 5353.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -54,7 +54,7 @@ spec:
         - protocol: TCP
           port: 5353
 ---
-# Clients: pods of any namespace that carry the label.
+# Allow clients: pods in any namespace with the erlmcp-client label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -75,7 +75,7 @@ spec:
         - protocol: TCP
           port: 8080
 ---
-# Prometheus scrapes what clients use, from its own namespace.
+# Allow Prometheus to scrape the HTTP port from the monitoring namespace.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# The pods ask Kubernetes nothing.
+# The pods do not use the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

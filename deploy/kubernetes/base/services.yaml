@@ -1,4 +1,4 @@
-# The members' names. Fenced pods keep theirs: they must find each other to come back.
+# DNS names of the members. Fenced pods must stay resolvable so that they can rejoin.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,7 +17,7 @@ spec:
     - name: distribution
       port: 9100
 ---
-# Where clients go, to /mcp at http://erlmcp.erlmcp-prod:8080: to members that serve, any of them.
+# Client endpoint, http://erlmcp.erlmcp-prod:8080/mcp. Routes to any ready member.
 apiVersion: v1
 kind: Service
 metadata:

@@ -7,9 +7,9 @@ metadata:
 spec:
   serviceName: erlmcp-prod
   replicas: 3
-  # All at once: a node alone waits for the others, so one after the other would wait for ever.
+  # The first pod cannot become ready without its peers, so ordered startup would deadlock.
   podManagementPolicy: Parallel
-  # Upgrades go on only when the upgraded member serves again.
+  # A rollout continues only after the upgraded member is ready.
   updateStrategy:
     type: RollingUpdate
   minReadySeconds: 10
@@ -37,7 +37,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
-        # The runbooks' ping, without any capability.
+        # Allow ping, which the runbooks use, without capabilities.
         sysctls:
           - name: net.ipv4.ping_group_range
             value: "0 2147483647"
@@ -59,7 +59,7 @@ spec:
         - name: erlmcp
           image: erlmcp:latest
           imagePullPolicy: IfNotPresent
-          # Members beyond the founders join by themselves; the founders found the cluster once.
+          # The first FOUNDERS pods bootstrap the cluster. Additional pods join it.
           command:
             - /bin/sh
             - -c
@@ -90,13 +90,13 @@ spec:
               containerPort: 9100
             - name: http
               containerPort: 8080
-          # The others get time to be able to do without this one, and clients to be sent to them. Then the node hands
-          # leadership over by itself.
+          # Wait until the cluster can tolerate losing this member and clients are routed elsewhere. The node
+          # then transfers leadership on shutdown.
           lifecycle:
             preStop:
               exec:
                 command: ["/bin/sh", "-c", "/opt/erlmcp/bin/erlmcp-admin may-stop --wait 30; sleep 3"]
-          # Alive is who answers; a fenced pod is alive. It is not ready, so no client is sent to it.
+          # A fenced pod is live but not ready: it is not restarted, and receives no client traffic.
           startupProbe:
             httpGet:
               path: /livez

@@ -1,4 +1,4 @@
-# All pods are scraped, the unready ones above all: a fenced node has the most to tell.
+# Scrape all pods, including unready ones: a fenced node's metrics are needed for diagnosis.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,4 +1,4 @@
-# What erlmcp knows about itself, as alerts; each with its runbook and whom to call.
+# Alerts on erlmcp metrics. Each names its runbook and escalation contact.
 groups:
   - name: erlmcp
     rules:
@@ -8,8 +8,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No node takes client work"
-          description: "No majority of the members of {{ $labels.job }} sees each other."
+          summary: "No node is serving requests"
+          description: "The members of {{ $labels.job }} cannot form a quorum."
           runbook: doc/runbooks/RB-007-full-cluster-outage.md
           escalation: engineering lead, 2 minutes
 
@@ -19,8 +19,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A node is cut off from the majority and refuses clients"
-          description: "{{ $labels.instance }} is fenced; nodes of the majority serve on."
+          summary: "A node has lost quorum and is rejecting requests"
+          description: "{{ $labels.instance }} is fenced; nodes in the majority continue to serve."
           runbook: doc/runbooks/RB-008-minority-partition-handling.md
           escalation: network engineer
 
@@ -30,8 +30,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A node runs, and the others refuse it"
-          description: "{{ $labels.instance }}: {{ $labels.alarm }}. It does not heal by itself; `erlmcp-admin cluster status` names the node."
+          summary: "A node is rejected by its peers"
+          description: "{{ $labels.instance }}: {{ $labels.alarm }}. Manual action is required; `erlmcp-admin cluster status` names the node."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: network engineer, 15 minutes
 
@@ -41,8 +41,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A node closes connections of clients"
-          description: "{{ $labels.instance }}: all its places for HTTP clients are taken; its alarm says why there are no more."
+          summary: "A node is closing client connections"
+          description: "{{ $labels.instance }} has reached its HTTP connection limit. See the node's alarm for details."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: network engineer, 15 minutes
 
@@ -52,7 +52,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Nobody leads the cluster"
+          summary: "The cluster has no leader"
           description: "No leader was elected among the members of {{ $labels.job }} for ten seconds."
           runbook: doc/runbooks/RB-009-store-failover.md
           escalation: engineering lead, 2 minutes
@@ -63,8 +63,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One more failure ends service"
-          description: "{{ $labels.instance }} sees just as many voters as are needed."
+          summary: "One more failure will cause an outage"
+          description: "{{ $labels.instance }} can reach only the minimum number of voters for a quorum."
           runbook: doc/runbooks/RB-009-store-failover.md
           escalation: network engineer, 15 minutes
 
@@ -74,8 +74,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A member is far behind"
-          description: "{{ $labels.node }} has {{ $value }} committed entries to apply, as {{ $labels.instance }} knows."
+          summary: "A member has high replication lag"
+          description: "{{ $labels.node }} has {{ $value }} committed entries to apply, according to {{ $labels.instance }}."
           runbook: doc/runbooks/RB-009-store-failover.md
           escalation: network engineer, 15 minutes
 
@@ -84,8 +84,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A member comes and goes"
-          description: "{{ $labels.instance }} lost {{ $labels.node }} several times in ten minutes."
+          summary: "A member is flapping"
+          description: "{{ $labels.instance }} lost contact with {{ $labels.node }} several times in ten minutes."
           runbook: doc/runbooks/RB-008-minority-partition-handling.md
           escalation: network engineer, 15 minutes
 
@@ -95,8 +95,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A one-way cut, or two detectors that contradict each other"
-          description: "{{ $labels.instance }} hears {{ $labels.node }}, which does not hear it."
+          summary: "One-way partition, or failure detectors disagree"
+          description: "{{ $labels.instance }} receives heartbeats from {{ $labels.node }}, but not vice versa."
           runbook: doc/runbooks/RB-010-network-partition-recovery.md
           escalation: network engineer
 
@@ -105,20 +105,20 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Members have different states"
-          description: "{{ $labels.instance }} compared all members and found a difference."
+          summary: "Replicas have diverged"
+          description: "A consistency check on {{ $labels.instance }} found a mismatch."
           runbook: doc/operations/consistency.md
-          escalation: CTO, at once
+          escalation: CTO, immediately
 
       - alert: ErlmcpMemoryDamaged
         expr: erlmcp_state_damaged == 1
         labels:
           severity: critical
         annotations:
-          summary: "A node's memory changed by itself"
-          description: "{{ $labels.instance }} is fenced until it has started over with the others' state."
+          summary: "Memory corruption detected"
+          description: "{{ $labels.instance }} is fenced until it has resynced from the leader."
           runbook: doc/operations/consistency.md
-          escalation: CTO, at once
+          escalation: CTO, immediately
 
       - alert: ErlmcpTwoClusters
         expr: count by (job) (count by (job, cluster_id) (erlmcp_cluster_info)) > 1
@@ -126,8 +126,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Nodes of two clusters in one network"
-          description: "The members of {{ $labels.job }} name more than one cluster id: one half was given up, and is back."
+          summary: "Nodes belong to different clusters"
+          description: "The members of {{ $labels.job }} report more than one cluster ID: nodes excluded by a forced recovery have returned."
           runbook: doc/operations/recovery.md
           escalation: engineering lead, 2 minutes
 
@@ -137,8 +137,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "All members are back, and still not in step"
-          description: "{{ $labels.instance }} sees everybody, but the partition has not ended for five minutes."
+          summary: "Partition recovery is stuck"
+          description: "{{ $labels.instance }} can reach all members, but recovery has not completed after five minutes."
           runbook: doc/runbooks/RB-010-network-partition-recovery.md
           escalation: crisis team, 5 minutes
 
@@ -147,8 +147,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A host's clock was set"
-          description: "{{ $labels.instance }}: the wall clock moved by more than half a second. No reply depends on it."
+          summary: "A host's clock jumped"
+          description: "{{ $labels.instance }}: the wall clock moved by more than half a second. Correctness is not affected."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: next working day
 
@@ -158,8 +158,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Little space is left for the log"
-          description: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left; full, it refuses writes."
+          summary: "The data disk is almost full"
+          description: "{{ $labels.instance }} has {{ $value | humanizePercentage }} free disk space. Writes are rejected when the disk is full."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: network engineer, 15 minutes
 
@@ -169,8 +169,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A disk is slow to make writes durable"
-          description: "{{ $labels.instance }}: one write in a hundred takes {{ $value | humanizeDuration }}."
+          summary: "Disk write latency is high"
+          description: "{{ $labels.instance }}: p99 durable write latency is {{ $value | humanizeDuration }}."
           runbook: doc/runbooks/RB-009-store-failover.md
           escalation: next working day
 
@@ -179,8 +179,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Requests are refused because of a limit"
-          description: "{{ $labels.instance }} refuses because of the limit {{ $labels.limit }}."
+          summary: "A resource limit has been reached"
+          description: "{{ $labels.instance }} is rejecting requests because of the limit {{ $labels.limit }}."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: next working day
 
@@ -190,7 +190,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "ERLMCP_QUORUM_SIZE is not the number of voters"
+          summary: "ERLMCP_QUORUM_SIZE does not match the number of voters"
           description: "{{ $labels.instance }} may fence itself although the cluster is healthy."
           runbook: doc/runbooks/RB-008-minority-partition-handling.md
           escalation: next working day

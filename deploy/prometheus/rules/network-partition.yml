@@ -1,4 +1,4 @@
-# The alerts of RB-010, as the runbook has them; each with its runbook and whom to call.
+# The alerts specified in RB-010. Each names its runbook and escalation contact.
 groups:
   - name: network
     rules:
@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "Erlang node is down"
-          description: "{{ $labels.instance }} does not hear {{ $labels.node }}."
+          description: "{{ $labels.instance }} cannot reach {{ $labels.node }}."
           runbook: doc/runbooks/RB-004-network-partition-basic.md
           escalation: network engineer
 
@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: "Split-brain condition detected"
-          description: "{{ $labels.instance }} has {{ $value }} members in sight, which is not what it expects."
+          description: "{{ $labels.instance }} has {{ $value }} reachable members, which differs from the expected number."
           runbook: doc/runbooks/RB-010-network-partition-recovery.md
           escalation: engineering lead, 2 minutes
 
@@ -31,6 +31,6 @@ groups:
           severity: warning
         annotations:
           summary: "Network partition suspected"
-          description: "{{ $labels.instance }}: device {{ $labels.device }} receives damaged frames."
+          description: "{{ $labels.instance }}: device {{ $labels.device }} is reporting receive errors."
           runbook: doc/runbooks/RB-010-network-partition-recovery.md
           escalation: network engineer

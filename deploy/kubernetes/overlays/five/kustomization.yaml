@@ -1,4 +1,4 @@
-# Five members: two may be lost. The founders stay the first three; the others join by themselves.
+# Five members, tolerating two failures. The first three bootstrap the cluster; the others join.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: erlmcp-prod

@@ -1,5 +1,5 @@
-# Production, and MCP servers behind it that are programs (doc/guides/upstream-servers.md): the image with Node.js, the file
-# mcp.json beside this one, and a cache. A changed mcp.json is taken within two minutes; no pod is started again.
+# Production with stdio upstreams (doc/guides/upstream-servers.md). Adds the Node.js image, mcp.json
+# and a cache. Changes to mcp.json take effect within two minutes, without a pod restart.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: erlmcp-prod

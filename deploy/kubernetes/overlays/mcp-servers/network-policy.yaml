@@ -1,4 +1,4 @@
-# npx fetches packages, and servers ask others: both by https.
+# Allow outbound HTTPS for npx downloads and for requests made by upstreams.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -10,7 +10,7 @@ spec:
           env:
             - name: ERLMCP_MCP_CONFIG
               value: /etc/erlmcp/mcp.json
-          # What mcp.json names as ${NAME}: a secret of yours, if there is one.
+          # The optional secret supplies values for ${NAME} references in mcp.json.
           envFrom:
             - configMapRef:
                 name: erlmcp-settings
@@ -27,7 +27,7 @@ spec:
         - name: mcp-servers
           configMap:
             name: erlmcp-mcp-servers
-        # What was downloaded is gone with the pod, and downloaded again.
+        # The cache is deleted with the pod, so a new pod downloads packages again.
         - name: mcp-cache
           emptyDir:
             sizeLimit: 2Gi

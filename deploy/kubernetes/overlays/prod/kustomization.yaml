@@ -1,6 +1,6 @@
-# Production: each member on a host of its own. doc/operations/kubernetes.md has what else it needs.
+# Production: one member per host. See doc/operations/kubernetes.md for prerequisites.
 #
-# Where the image is, if the hosts do not have it already as erlmcp:latest:
+# Set the image location unless the hosts already have erlmcp:latest:
 #   images:
 #     - name: erlmcp
 #       newName: REGISTRY/erlmcp

@@ -1,4 +1,4 @@
-# A cluster to try things on: all members may share one host, and none survives its loss.
+# For evaluation: members may share one host, so the cluster does not survive a host failure.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: erlmcp-prod
