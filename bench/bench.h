@@ -1,8 +1,9 @@
-/* A load generator for replicated stores: the same loop, clients and clock for each of them.
+/* Closed-loop load generator for replicated stores and MCP servers. Every system is measured with
+ * the same event loop, clients and clock.
  *
- * A client has one request outstanding. A connection carries one client, or several where the
- * protocol tells them apart (etcd's streams, our tags). What a system is asked, and how its
- * answers are read, is a struct protocol; everything else is in load.c. */
+ * Each client has one outstanding request. Several clients can share a connection if the protocol
+ * multiplexes requests (HTTP/2 streams for etcd, tags for erlmcp). A struct protocol encodes
+ * requests and parses responses; everything else is in load.c. */
 #ifndef BENCH_BENCH_H
 #define BENCH_BENCH_H
 
@@ -15,72 +16,77 @@
 #include "histogram.h"
 
 enum {
-	SERVERS_MAX = 16,  /* processes whose CPU time is counted */
-	VALUE_MAX = 65536, /* one value */
+	SERVERS_MAX = 16,  /* limit on target hosts, and on monitored server processes */
+	VALUE_MAX = 65536, /* maximum value size in bytes */
 	CONNECTIONS_MAX = 16384,
-	OUT_MAX = 16 << 20, /* unsent bytes of one connection */
-	REASONS_MAX = 8,    /* told apart of what was not answered with OK; others are the last */
-	RETRY_MS = 10,      /* what was refused is asked again after so long, */
-	RETURN_MS = 400,    /* ... and an event stream that broke */
+	OUT_MAX = 16 << 20, /* limit on each I/O buffer of a connection, in bytes */
+	REASONS_MAX = 8,    /* distinct errors counted; the rest share the last counter */
+	RETRY_MS = 10,      /* delay before retrying a failed request */
+	RETURN_MS = 400,    /* delay before reopening a broken SSE stream */
 };
 
 enum op {
-	OP_SETUP, /* several steps, in order */
+	OP_SETUP, /* one of the setup requests that precede the measurement */
 	OP_READ,
 	OP_WRITE,
-	OP_CREATE, /* a new session, key, ... with every request */
-	OP_HEAR,   /* an event stream, which stays */
+	OP_CREATE, /* create a new session or key */
+	OP_HEAR,   /* open an SSE stream and keep it open */
 	OP_COUNT,
 };
 
 struct load;
 
-/* A client: who waits for one answer. */
+/* A benchmark client, which has at most one outstanding request. */
 struct slot {
 	struct connection *connection;
-	unsigned number;  /* among all clients */
-	unsigned index;   /* on its connection */
-	unsigned setup;   /* steps done */
-	enum op op;       /* under way */
-	uint64_t sent_ns; /* when, the first time */
-	unsigned tries;   /* of this request that were refused */
-	uint64_t due_ns;  /* refused: when it is asked again */
+	unsigned number;  /* index among all clients */
+	unsigned index;   /* index among the clients of its connection */
+	unsigned setup;   /* number of setup steps completed */
+	enum op op;       /* operation in progress */
+	uint64_t sent_ns; /* time of the request's first attempt */
+	unsigned tries;   /* failed attempts of the current request */
+	uint64_t due_ns;  /* time of the next attempt after a failure */
 };
 
-/* Why requests were not answered with OK. */
+/* An error message and the number of requests that failed with it. */
 struct reason {
 	char text[96];
 	uint64_t n;
 };
 
-/* One answer in the file that --trace names; in the machine's byte order. */
+/* Record written to the --trace file for each response, in host byte order. */
 struct traced {
-	uint64_t sent_ns; /* CLOCK_REALTIME */
+	uint64_t sent_ns; /* time of the first attempt (CLOCK_REALTIME) */
 	uint32_t took_us;
-	uint32_t what; /* enum op, +256: refused */
+	uint32_t what; /* enum op, plus 256 if the request failed */
 };
 
+/* A TCP connection to the system under test, used by one or more clients. */
 struct connection {
 	struct load *load;
-	int fd;             /* -1: it broke, and is made anew when its client is due */
-	unsigned host;      /* which of them */
-	bool waiting_out;   /* the kernel takes no more at present */
-	struct buf in;      /* an answer that came in part */
-	struct buf out;     /* to send */
-	void *state;        /* the protocol's */
-	struct slot *slots; /* load->depth of them */
+	int fd;             /* -1 after a failure, until the client's retry reconnects */
+	unsigned host;      /* index into options.hosts */
+	bool waiting_out;   /* the socket buffer is full; waiting for EPOLLOUT */
+	struct buf in;      /* partially received response */
+	struct buf out;     /* bytes not yet sent */
+	void *state;        /* private state of the protocol driver */
+	struct slot *slots; /* array of load->clients_per_conn clients */
 };
 
+/* Protocol driver: encodes requests and parses responses for one system under test. */
 struct protocol {
 	const char *name;
-	unsigned setup_steps; /* requests of each client before it is measured */
+	unsigned setup_steps; /* requests that each client sends before the measurement */
 	bool many;            /* several clients may share a connection */
-	/* A connection was made; slots may be asked from connection_ready() on. */
+	/* Initialize the protocol state of a new connection. The driver must call
+	 * connection_ready(), now or after its handshake, before the connection is given any
+	 * requests. */
 	void (*open)(struct connection *c);
 	void (*close)(struct connection *c);
-	/* Append a request to c->out. */
+	/* Encode the client's current request and append it to c->out. */
 	void (*ask)(struct connection *c, struct slot *s);
-	/* Read answers: slot_done() for each; returns how many bytes were used. */
+	/* Parse received bytes and call request_complete() for each complete response. Returns the
+	 * number of bytes consumed. */
 	size_t (*take)(struct connection *c, const uint8_t *bytes, size_t len);
 };
 
@@ -90,60 +96,62 @@ extern const struct protocol etcd_protocol;
 extern const struct protocol mcp_protocol;
 extern const struct protocol mcp_modern_protocol;
 
+/* Command-line options of erlmcp-bench. */
 struct options {
 	const struct protocol *protocol;
-	const char *hosts[SERVERS_MAX]; /* connections take turns */
+	const char *hosts[SERVERS_MAX]; /* assigned to connections round-robin */
 	unsigned n_hosts;
 	uint16_t port;
-	const char *cookie;    /* erlmcp */
-	const char *prefix;    /* of keys: runs do not meet */
-	unsigned clients;      /* in all */
-	unsigned connections;  /* they share these */
-	unsigned reads;        /* per cent of the requests */
-	bool create;           /* each request makes something new */
-	bool retry;            /* ask again what was refused, until it is answered with OK */
-	bool hear;             /* event streams, until the process is ended */
-	const char *tool;      /* mcp: what is called; "": tools are listed */
-	const char *arguments; /* ... with this JSON */
-	bool progress;         /* ... and asked how far it is */
-	const char *trace;     /* file for every answer's times, or NULL */
+	const char *cookie;    /* erlmcp: cookie for authentication */
+	const char *prefix;    /* key prefix, which keeps runs from colliding */
+	unsigned clients;      /* total number of clients */
+	unsigned connections;  /* number of connections that the clients share */
+	unsigned reads;        /* percentage of requests that are reads */
+	bool create;           /* each request creates a new session or key */
+	bool retry;            /* retry failed requests until they succeed */
+	bool hear;             /* hold SSE streams open until the process is killed */
+	const char *tool;      /* mcp: tool to call, or "" for tools/list */
+	const char *arguments; /* mcp: tool arguments as JSON */
+	bool progress;         /* mcp: request progress notifications */
+	const char *trace;     /* path of the per-response trace file, or NULL */
 	unsigned value_bytes;
 	double warm_up_s;
-	double seconds;         /* measured */
-	uint64_t requests;      /* stop after so many; 0: after `seconds` */
-	unsigned wait_replicas; /* redis: WAIT for so many; 0: no WAIT */
+	double seconds;         /* duration of the measurement */
+	uint64_t requests;      /* request limit, or 0 to run for `seconds` */
+	unsigned wait_replicas; /* redis: replicas to WAIT for; 0 disables WAIT */
 	unsigned n_servers;
-	long servers[SERVERS_MAX]; /* process ids */
+	long servers[SERVERS_MAX]; /* processes whose resource usage is measured */
 };
 
-/* What servers have used. */
+/* CPU time and memory used by the monitored server processes. */
 struct usage {
-	double cpu_s;     /* all of them together */
-	uint64_t rss;     /* bytes, all of them together */
-	uint64_t rss_max; /* of the largest one */
+	double cpu_s;     /* total CPU time in seconds */
+	uint64_t rss;     /* total resident set size in bytes */
+	uint64_t rss_max; /* resident set size of the largest process */
 };
 
+/* State and results of one benchmark run. */
 struct load {
 	struct options options;
 	int epoll;
-	unsigned depth; /* clients of a connection */
+	unsigned depth;
 	struct connection *connections;
-	unsigned n_ready;  /* connections */
-	unsigned n_set_up; /* clients */
-	unsigned n_heard;  /* event streams that began, those that came back included */
-	bool begun;        /* all clients are under way */
-	bool measuring;    /* the warm-up is over */
+	unsigned n_ready;  /* connections that have completed their handshake */
+	unsigned n_set_up; /* clients that have completed their setup */
+	unsigned n_heard;  /* SSE streams opened, including reconnects */
+	bool begun;        /* all clients have started the workload */
+	bool measuring;    /* the warm-up has finished */
 	bool ended;
-	uint64_t start_ns; /* of what is measured */
+	uint64_t start_ns; /* start of the measurement window */
 	uint64_t end_ns;
-	uint64_t asked; /* requests since the beginning */
+	uint64_t asked; /* requests issued, excluding setup and retries */
 	uint64_t errors;
-	struct reason reasons[REASONS_MAX]; /* in order of the first of each */
-	struct slot **refused;              /* --retry: in order of due_ns; all clients fit */
-	unsigned first_refused;             /* place of the oldest */
-	unsigned n_refused;                 /* ... and how many */
-	void *trace;                        /* stdio's file, or NULL */
-	uint64_t wall_ns;                   /* CLOCK_REALTIME when now_ns() was 0 */
+	struct reason reasons[REASONS_MAX]; /* in order of first occurrence */
+	struct slot **refused;              /* ring buffer ordered by retry_at_ns, sized for all clients */
+	unsigned first_refused;             /* index of the oldest entry in retry_queue */
+	unsigned n_refused;                 /* number of entries in retry_queue */
+	void *trace;                        /* FILE pointer of the trace file, or NULL */
+	uint64_t wall_ns;                   /* CLOCK_REALTIME minus now_ns() */
 	struct histogram reads;
 	struct histogram writes;
 	struct usage before;
@@ -153,26 +161,36 @@ struct load {
 	uint8_t value[VALUE_MAX];
 };
 
-/* load.c */
+/* Run the benchmark described by l->options and store the results in l. Returns 0; fatal errors
+ * exit the process. */
 int load_run(struct load *l);
+
+/* Return CLOCK_MONOTONIC in nanoseconds. */
 uint64_t now_ns(void);
-/* The greeting is over. */
+/* Mark a connection's handshake as complete and start the setup requests of its clients. Called by
+ * the protocol driver. */
 void connection_ready(struct connection *c);
-/* An answer came. why: NULL, or what is wrong with it. */
+/* Record the response to a client's request, and issue its next request or schedule a retry. error
+ * is NULL on success. An error during setup is fatal. */
 void slot_done(struct slot *s, const char *why);
-/* An event stream began. */
+/* Count a newly opened SSE stream. Prints "all streams are open" when the count reaches the number
+ * of clients. */
 void stream_begun(const struct slot *s);
-/* A value to write, different each time. */
+/* Return a value of options.value_bytes bytes for a write request. The buffer belongs to l, and
+ * each call randomizes its first bytes. */
 const uint8_t *load_value(struct load *l);
-/* Print why and end the process. */
+/* Print a formatted error message to stderr and exit with status 1. */
 void die(const char *fmt, ...) __attribute__((noreturn, format(printf, 1, 2)));
 
-/* usage.c */
+/* Read the CPU time and memory usage of o->server_pids from /proc. Exits on failure. */
 void usage_read(const struct options *o, struct usage *ret);
 
-/* probe.c: what one round trip, to an echo that runs there, and one durable write cost here, as
- * JSON. */
+/* Run the TCP echo server that probe_run() connects to. Does not return. */
 int echo_run(const char *host, uint16_t port);
+
+/* Measure the latency of a round trip to the echo server at host:port and of a durable write in
+ * directory, each for the given duration, and print the results as JSON. Returns 0; errors exit the
+ * process. */
 int probe_run(const char *directory, const char *host, uint16_t port, double seconds);
 
 #endif

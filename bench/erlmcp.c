@@ -1,4 +1,5 @@
-/* erlmcp's client channel: doc/protocol/client-channel.md. Each client has a session of its own. */
+/* Benchmark driver for erlmcp's client channel (doc/protocol/client-channel.md). Each client uses
+ * its own session. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,10 +15,10 @@ enum { SETUP_CREATE, SETUP_PUT, SETUP_STEPS, COMMAND_BYTES_MAX = 80 * 1024 };
 static const uint8_t key[] = "value";
 
 struct erlmcp {
-	uint8_t nonce[CLIENT_NONCE];  /* ours */
-	uint8_t theirs[CLIENT_NONCE]; /* the server's */
-	struct buf command;           /* being encoded */
-	struct session_id ids[];      /* of the clients */
+	uint8_t nonce[CLIENT_NONCE];  /* the client's nonce */
+	uint8_t theirs[CLIENT_NONCE];
+	struct buf command;           /* scratch buffer for encoding a command */
+	struct session_id ids[];      /* session ID of each client */
 };
 
 static void erlmcp_open(struct connection *c)
@@ -127,7 +128,7 @@ static void done(struct connection *c, const struct client_frame *f)
 	else if (store_result_decode(f->bytes, f->len, &answer) != ST_OK)
 		slot_done(s, "no result");
 	else if (answer.result == RESULT_EXISTS && s->op == OP_CREATE && s->tries > 0)
-		slot_done(s, NULL); /* an earlier try made it, unknown to us */
+		slot_done(s, NULL); /* an earlier attempt created the session */
 	else
 		slot_done(s, answer.result == RESULT_OK ? NULL : store_result_text(answer.result));
 }

@@ -1,6 +1,6 @@
-/* etcd's gRPC over HTTP/2: KV.Put, and KV.Range, which is linearizable unless told otherwise.
- * Requests are streams, so that a connection carries many clients. The two messages are encoded
- * by hand: field 1 is the key, field 2 the value, both as bytes. */
+/* Benchmark driver for etcd's gRPC API: KV.Put, and KV.Range, which is linearizable by default.
+ * Each request is an HTTP/2 stream, so clients can share a connection. The two protobuf messages
+ * are encoded by hand: field 1 is the key and field 2 the value, both of type bytes. */
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,25 +12,25 @@ enum {
 	KEY_MAX = 96,
 	TAG_KEY = 1 << 3 | 2,
 	TAG_VALUE = 2 << 3 | 2,
-	GRPC_HEAD = 5,     /* u8 not compressed, u32 length */
-	WINDOW = 16 << 20, /* never what limits */
+	GRPC_HEAD = 5,     /* u8 compression flag, u32 length */
+	WINDOW = 16 << 20, /* flow control window, large enough never to throttle */
 };
 
-/* A client's request and answer. */
+/* State of one client's current gRPC call. */
 struct stream {
 	struct slot *slot;
-	struct buf body;  /* of the request */
-	size_t sent;      /* of it */
-	size_t received;  /* bytes of the answer */
-	char status;      /* of gRPC, its first digit; 0: none came */
-	uint64_t created; /* keys made so far */
+	struct buf body;  /* request body */
+	size_t sent;      /* bytes of the body sent so far */
+	size_t received;  /* response bytes received */
+	char status;      /* grpc-status digit, '?' if longer, or 0 if not received */
+	uint64_t created; /* number of keys created */
 	char key[KEY_MAX];
 };
 
 struct etcd {
 	nghttp2_session *session;
 	struct stream *streams;
-	bool receiving; /* inside the session's callbacks: nothing may be sent from there */
+	bool receiving; /* inside nghttp2 callbacks, where sending is not allowed */
 	char authority[64];
 };
 
@@ -95,7 +95,7 @@ static ssize_t body_read(nghttp2_session *session, int32_t id, uint8_t *ret, siz
 	return (ssize_t)n;
 }
 
-/* What the session wants to send goes behind what waits. */
+/* Append the HTTP/2 session's pending output to the connection's send buffer. */
 static void pump(struct connection *c)
 {
 	struct etcd *e = c->state;

@@ -12,7 +12,7 @@ static unsigned bucket_of(uint64_t value)
 	return (shift + 1) * (unsigned)SUB_COUNT + (unsigned)((value >> shift) - SUB_COUNT);
 }
 
-/* The largest value of a bucket. */
+/* Return the largest value that falls into a bucket. */
 static uint64_t top_of(unsigned bucket)
 {
 	unsigned shift;

@@ -1,4 +1,4 @@
-/* Latencies in buckets that grow with them: every percentile within 1.6 %. */
+/* Log-linear latency histogram. Percentiles are accurate to within 1.6%. */
 #ifndef BENCH_HISTOGRAM_H
 #define BENCH_HISTOGRAM_H
 
@@ -9,14 +9,17 @@ enum {
 	HISTOGRAM_BUCKETS = (64 - HISTOGRAM_SUB_BITS + 1) << HISTOGRAM_SUB_BITS,
 };
 
+/* Distribution of recorded values in log-linear buckets. Zero-initialize before use. */
 struct histogram {
-	uint64_t n;   /* values */
-	uint64_t max; /* the largest one, exactly */
+	uint64_t n;   /* number of recorded values */
+	uint64_t max; /* exact maximum of the recorded values */
 	uint64_t buckets[HISTOGRAM_BUCKETS];
 };
 
+/* Record one value in the histogram. */
 void histogram_add(struct histogram *h, uint64_t value);
-/* The value that this share (0 to 1) of all values does not exceed; 0: there are none. */
+/* Return an upper bound on the given quantile (0 to 1) of the recorded values, or 0 if the
+ * histogram is empty. */
 uint64_t histogram_percentile(const struct histogram *h, double share);
 
 #endif

@@ -1,4 +1,4 @@
-/* The loop: connections, requests, answers, times. */
+/* The load generator's event loop: manages connections, issues requests and records latencies. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -16,7 +16,7 @@
 enum {
 	EVENTS_MAX = 256,
 	READ_MAX = 256 * 1024,
-	STALL_S = 30, /* nothing at all for so long: the server hangs */
+	STALL_S = 30, /* abort if the server is unresponsive for this many seconds */
 };
 
 void die(const char *fmt, ...)
@@ -77,7 +77,7 @@ static void ask(struct slot *s, uint64_t now)
 
 static void send_out(struct connection *c);
 
-/* Everybody is there: clients begin together. */
+/* Start the workload on all clients at once, after all have completed their setup. */
 static void begin(struct load *l)
 {
 	const uint64_t now = now_ns();
@@ -134,7 +134,7 @@ static void trace(struct load *l, const struct slot *s, uint64_t now, bool refus
 		die("%s: %s", l->options.trace, strerror(errno));
 }
 
-/* The window opens with the first answer behind the warm-up. */
+/* Open or close the measurement window. It opens with the first response after the warm-up. */
 static void watch(struct load *l, uint64_t now)
 {
 	if (!l->measuring && now >= l->start_ns) {
@@ -225,7 +225,8 @@ static void want(struct connection *c, bool out)
 		die("epoll: %s", strerror(errno));
 }
 
-/* Its client comes back, to the next host, when it only wanted to hear. */
+/* Handle a failed connection. A client that only holds an SSE stream reconnects to the next host
+ * after a delay; any other failure is fatal. */
 static void broke(struct connection *c, const char *why)
 {
 	struct load *l = c->load;
@@ -329,7 +330,8 @@ static void open_connection(struct load *l, unsigned i)
 	send_out(c);
 }
 
-/* What was refused is asked again, with the same words. Returns when the next one is, in ms. */
+/* Resend the failed requests whose retry is due. Returns the milliseconds until the next retry, or
+ * the stall timeout if none is queued. */
 static int ask_again(struct load *l)
 {
 	const uint64_t now = now_ns();

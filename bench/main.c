@@ -1,4 +1,4 @@
-/* erlmcp-bench: loads one system and prints what it did as one line of JSON. */
+/* erlmcp-bench: generates load against one system and prints the results as one line of JSON. */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -95,7 +95,7 @@ static void add_server(struct options *o, const char *text)
 	o->servers[o->n_servers++] = (long)number(text, 1UL << 30);
 }
 
-/* Those of one protocol. False: it is none of them. */
+/* Parse a protocol-specific option. Returns false for any other option. */
 static bool take_special(struct options *o, int which, const char *text)
 {
 	switch (which) {
@@ -222,7 +222,7 @@ static void print_times(const char *name, const struct histogram *h, double seco
 	printf(", \"max_us\": %.1f}", (double)h->max / 1e3);
 }
 
-/* Reasons are our own texts and the servers': no quotes in them. */
+/* Print the error counts as JSON. The messages contain no quotes, so they are not escaped. */
 static void print_reasons(const struct load *l)
 {
 	unsigned i;

@@ -1,6 +1,6 @@
-/* MCP over HTTP. A client makes a session and calls one tool in it; or, in 2026-07-28, calls it
- * without one. Answers are a text or an event stream, as the server likes: the last event is the
- * answer. */
+/* Benchmark driver for MCP over HTTP. Each client creates a session (except in MCP 2026-07-28,
+ * which has none) and calls one tool repeatedly. The server may respond with a JSON body or with an
+ * SSE stream whose last event is the response. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,10 +16,10 @@ enum { HEAD_MAX = 4096, SESSION_MAX = 128, BODY_MAX = 16 << 20 };
 
 struct mcp {
 	char session[SESSION_MAX + 1];
-	uint64_t id; /* of the last request */
+	uint64_t id; /* JSON-RPC ID of the last request */
 	enum part part;
 	unsigned code;
-	size_t length; /* PART_TEXT */
+	size_t length; /* Content-Length, for PARSE_BODY */
 	struct http_chunked chunks;
 	struct buf body;
 };
@@ -94,7 +94,8 @@ static const char *method_of(const struct options *o)
 	return o->tool[0] != '\0' ? "tools/call" : "tools/list";
 }
 
-/* What every request of 2026-07-28 says about itself, and whether progress is to be told. */
+/* Append the body of a tools/call or tools/list request. meta holds the _meta members that MCP
+ * 2026-07-28 requires, or is empty. With --progress, a progress token is added. */
 static void ask_call(struct connection *c, const char *meta)
 {
 	const struct options *o = &c->load->options;
@@ -152,9 +153,10 @@ static void modern_ask(struct connection *c, struct slot *s)
 	    "\"io.modelcontextprotocol/clientCapabilities\":{}");
 }
 
-/* --- Answers ------------------------------------------------------------------------------- */
+/* --- Responses ------------------------------------------------------------------------------- */
 
-/* The value of a field, up to the end of its line; NULL: it is not there. */
+/* Return the value of a header field and store its length in *ret_len. Returns NULL if the field is
+ * absent. */
 static const char *field(const char *head, const char *name, size_t *ret_len)
 {
 	const char *at = strcasestr(head, name);
@@ -167,7 +169,7 @@ static const char *field(const char *head, const char *name, size_t *ret_len)
 	return at;
 }
 
-/* Bytes of the head; 0: not all of it is there. */
+/* Parse the status line and headers. Returns their length in bytes, or 0 if they are incomplete. */
 static size_t take_head(struct mcp *m, const uint8_t *bytes, size_t len)
 {
 	const uint8_t *end = memmem(bytes, len, "\r\n\r\n", 4);
@@ -198,7 +200,7 @@ static size_t take_head(struct mcp *m, const uint8_t *bytes, size_t len)
 	return n;
 }
 
-/* True: all of it is there. */
+/* Append received bytes to the response body. Returns true once the body is complete. */
 static bool take_body(struct mcp *m, const uint8_t *bytes, size_t len, size_t *ret_used)
 {
 	enum status st = ST_OK;
@@ -244,10 +246,10 @@ static size_t mcp_take(struct connection *c, const uint8_t *bytes, size_t len)
 		if (s->op == OP_HEAR && m->code == 200)
 			stream_begun(s);
 		else if (s->op == OP_HEAR)
-			(void)shutdown(c->fd, SHUT_RDWR); /* as a stream that ended */
+			(void)shutdown(c->fd, SHUT_RDWR); /* handled like a closed stream */
 	}
 	if (s->op == OP_HEAR)
-		return len; /* what is said there is of no interest */
+		return len; /* discard the events */
 	if (take_body(m, bytes + at, len - at, &used)) {
 		m->part = PART_HEAD;
 		slot_done(s, judge(m));

@@ -1,5 +1,6 @@
-/* What the machine itself costs: one round trip between two processes, and one durable write of
- * one block, as all logs here are written. The least that a replicated write can take. */
+/* Measures the machine's baseline latencies: a round trip between two processes, and a durable
+ * write of one block, done the way the benchmarked systems write their logs. Together they are a
+ * lower bound for a replicated write. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -14,8 +15,8 @@
 
 enum {
 	BLOCK = 4096,
-	FILE_BYTES = 8 << 20, /* as a segment of a log: written beforehand, then overwritten */
-	MESSAGE = 320,        /* a value of 256 bytes in its frame */
+	FILE_BYTES = 8 << 20, /* prefilled and then overwritten, like a log segment */
+	MESSAGE = 320,        /* a 256-byte value plus framing */
 };
 
 static void tune(int fd)

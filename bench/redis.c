@@ -1,5 +1,5 @@
-/* Redis, RESP version 2: SET and WAIT as one request, or GET. Answers come in the order of the
- * requests, so a connection carries one client. */
+/* Benchmark driver for Redis (RESP2). A write is SET plus WAIT, timed as one request; a read is
+ * GET. Replies arrive in request order, so each connection carries one client. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,9 +10,9 @@ enum { WAIT_MS = 5000, KEY_MAX = 96, LINE_MAX_BYTES = 512 };
 
 struct redis {
 	char key[KEY_MAX];
-	unsigned answers; /* still to come for the request under way */
-	const char *why;  /* what was wrong with one of them */
-	uint64_t created; /* keys made so far */
+	unsigned answers; /* replies still expected for the current request */
+	const char *why;  /* error found in one of its replies, or NULL */
+	uint64_t created; /* number of keys created */
 };
 
 static void redis_open(struct connection *c)
@@ -59,7 +59,8 @@ static void redis_ask(struct connection *c, struct slot *s)
 	}
 }
 
-/* Bytes of the first answer; 0: not all of it is there. Notes what is wrong with it. */
+/* Parse one reply and record any error in the driver state. Returns the reply's length in bytes, or
+ * 0 if it is incomplete. */
 static size_t answer(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	const uint8_t *end = memchr(bytes, '\n', len);

@@ -1,6 +1,6 @@
-/* What open event streams cost: an HTTP server as nodes have it, and clients in a process of their
- * own that open streams and read. Figures are of the server's process, in user memory and
- * processor time; those of the kernel are not in them.
+/* Measures the cost of open SSE streams. It runs the node's HTTP server, and a child process that
+ * opens the streams and reads from them. The results are the user-space memory and CPU time of the
+ * server process; kernel memory is not included.
  *
  *   erlmcp-streams [STREAMS [SECONDS]] */
 #include <arpa/inet.h>
@@ -21,7 +21,8 @@
 #include "net/listener.h"
 
 enum {
-	PING_S = 15, /* between comments that keep a proxy from closing a quiet stream */
+	/* interval of the SSE comments that keep proxies from closing an idle stream */
+	PING_S = 15,
 	PINGS_A_SECOND = 20,
 };
 
@@ -31,9 +32,9 @@ struct bench {
 	struct http_server *server;
 	unsigned wanted;
 	unsigned seconds;
-	uint64_t *streams; /* connections */
+	uint64_t *streams; /* connection IDs */
 	unsigned n;
-	unsigned next; /* to be pinged */
+	unsigned next; /* next stream to ping */
 	unsigned gone;
 	unsigned phase;
 	double empty_kib;
@@ -107,7 +108,7 @@ static void measure(struct bench *b, const char *what)
 	(void)fflush(stdout);
 }
 
-/* A part of all streams, so that each has its turn every PING_S. */
+/* Send a keep-alive comment to the next batch of streams, so that each gets one every PING_S. */
 static void ping(struct bench *b)
 {
 	for (unsigned i = 0; i < b->n / (PING_S * PINGS_A_SECOND) + 1; i++)
@@ -160,7 +161,7 @@ static int connected(const struct sockaddr_in *address)
 	return fd;
 }
 
-/* Open all streams and take what comes, until the server ends. */
+/* Open n streams and discard their data until the server exits. Runs in the child process. */
 static void be_clients(unsigned n, const struct sockaddr_in *address)
 {
 	struct pollfd *fds = calloc(n, sizeof *fds);
@@ -174,13 +175,13 @@ static void be_clients(unsigned n, const struct sockaddr_in *address)
 			if (fds[i].revents != 0 && recv(fds[i].fd, bytes, sizeof bytes, 0) <= 0)
 				_exit(EXIT_SUCCESS);
 		}
-		/* It is not what is measured. */
+		/* The clients are not being measured, so they can poll slowly. */
 		(void)usleep(100 * 1000);
 	}
 	_exit(EXIT_FAILURE);
 }
 
-/* A port that is free now. */
+/* Store a loopback address with a currently unused port in *address. */
 static void find_port(struct sockaddr_in *address)
 {
 	socklen_t len = sizeof *address;

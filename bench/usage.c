@@ -1,4 +1,4 @@
-/* CPU time and memory of the servers, from /proc. */
+/* Reads the CPU time and memory usage of the server processes from /proc. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -9,7 +9,7 @@ static void add(long pid, struct usage *u)
 {
 	unsigned long user = 0;
 	unsigned long system = 0;
-	long children[2] = {0, 0}; /* what programs took that it ran, and that have ended */
+	long children[2] = {0, 0}; /* user and system time of reaped child processes */
 	long pages = 0;
 	char path[64];
 	char text[1024];
@@ -25,7 +25,8 @@ static void add(long pid, struct usage *u)
 	n = fread(text, 1, sizeof text - 1, file);
 	(void)fclose(file);
 	text[n] = '\0';
-	/* The name is in parentheses and may hold anything; state follows it. */
+	/* The command name is in parentheses and may contain any character; the state field follows
+	 * it. */
 	after = strrchr(text, ')');
 	if (after == NULL || sscanf(after + 1,
 	                            " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %ld %ld "

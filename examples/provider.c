@@ -1,5 +1,6 @@
-/* A tool in C: "remind" says a text after some seconds. Whatever answers clients does it through
- * src/provider/provider.h; test/unit/provider/test_provider.c runs this one. */
+/* Example of a tool written in C: "remind" returns a message after the given number of seconds.
+ * Like every provider, it implements src/provider/provider.h. Tested by
+ * test/unit/provider/test_provider.c. */
 #include <stdlib.h>
 #include <uv.h>
 
@@ -37,7 +38,7 @@ static void begin(struct provider *p, struct call *c)
 	}
 	r->call = c;
 	r->timer.data = c->work = r;
-	(void)uv_timer_init(c->offer->work, &r->timer); /* the frontend's loop */
+	(void)uv_timer_init(c->offer->work, &r->timer); /* the gateway's loop */
 	(void)uv_timer_start(&r->timer, on_time, 1000 * (uint64_t)json_integer_value(seconds), 0);
 }
 
@@ -49,7 +50,7 @@ static void cancel(struct provider *p, struct call *c)
 	uv_close((uv_handle_t *)&r->timer, on_closed);
 }
 
-/* It is in the catalog from now on. */
+/* Add the "remind" tool to the catalog. Its timers run on loop. */
 static enum status remind_open(struct catalog *into, uv_loop_t *loop, char why[SCHEMA_WHY_MAX])
 {
 	static struct provider provider = {.begin = begin, .cancel = cancel};

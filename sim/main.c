@@ -9,14 +9,14 @@
 
 struct command {
 	struct sim_options options;
-	uint64_t seeds;   /* 0: one world */
-	unsigned jobs;    /* worlds at a time */
-	const char *plan; /* file, or NULL */
+	uint64_t seeds;   /* number of seeds, or 0 for a single run */
+	unsigned jobs;    /* number of parallel runs */
+	const char *plan; /* path of a fault schedule to replay, or NULL */
 	const char *history;
 	bool shrink;
 	bool table;
 	bool print;
-	bool here; /* in this very process, for a debugger */
+	bool here; /* run without forking, for debugging */
 	double length;
 };
 
@@ -53,7 +53,7 @@ static void usage(FILE *out)
 	    "       sim --legend | --checks\n");
 }
 
-/* What is only asked for. Returns the exit code. */
+/* Handle an option that only prints information, or an invalid option. Returns the exit code. */
 static int tell(int option)
 {
 	switch (option) {

@@ -14,22 +14,23 @@
 static const struct {
 	const char *word;
 	const char *text;
-	unsigned percent; /* of the plans have it at all */
+	unsigned percent; /* percentage of plans that enable this fault kind */
 } faults[FAULT_KINDS] = {
 #define FAULT_ROW(name, word, text) [FAULT_##name] = {word, text, 40},
     FAULT_MAP(FAULT_ROW)
 #undef FAULT_ROW
 };
 
-/* What would hide other things is in fewer plans. */
+/* Return the percentage of plans that enable a fault kind. Faults that would mask other behavior
+ * are enabled less often. */
 static unsigned percent_of(enum fault_kind kind)
 {
 	switch (kind) {
-	case FAULT_OLDER:       /* worlds of an upgrade have it */
-	case FAULT_STRANGER:    /* add_strangers() */
-	case FAULT_FLOOD:       /* add_flood() */
-	case FAULT_DISK_HANG:   /* add_hang() */
-	case FAULT_CLIENTS_CUT: /* add_mcp() */
+	case FAULT_OLDER:       /* scheduled by add_upgrade() */
+	case FAULT_STRANGER:    /* scheduled by add_foreign_nodes() */
+	case FAULT_FLOOD:       /* scheduled by add_flood() */
+	case FAULT_DISK_HANG:   /* scheduled by add_disk_hang() */
+	case FAULT_CLIENTS_CUT: /* scheduled by add_mcp() */
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -65,7 +66,7 @@ const char *fault_text(enum fault_kind kind)
 	return faults[kind].text;
 }
 
-/* How strong a fault is, in its own unit. */
+/* Choose a random magnitude for a fault. The unit depends on its kind. */
 static int64_t amount_of(struct prng *p, enum fault_kind kind)
 {
 	switch (kind) {
@@ -107,7 +108,7 @@ static int64_t amount_of(struct prng *p, enum fault_kind kind)
 	}
 }
 
-/* How long it lasts. */
+/* Choose a random duration for a fault. Returns 0 for instantaneous faults. */
 static int64_t span_of(struct prng *p, enum fault_kind kind)
 {
 	switch (kind) {
@@ -134,7 +135,7 @@ static int64_t span_of(struct prng *p, enum fault_kind kind)
 	case FAULT_SNAPSHOTTER_CRASH:
 	case FAULT_FETCH_CRASH:
 		return 0;
-	case FAULT_ROT: /* found out whenever it is read again, or at once */
+	case FAULT_ROT: /* detected on the next read, or immediately */
 		return prng_next(p) & 1 ? 0 : prng_range(p, MS, 2 * SECOND);
 	case FAULT_PAUSE:
 	case FAULT_SUSPEND:
@@ -142,7 +143,7 @@ static int64_t span_of(struct prng *p, enum fault_kind kind)
 	case FAULT_FREEZE:
 		return prng_range(p, MS, prng_next(p) & 1 ? 400 * MS : 4 * SECOND);
 	default:
-		/* Blips, partitions shorter than a timeout, and long ones. */
+		/* Mix brief glitches, partitions shorter than a timeout, and long partitions. */
 		if (prng_next(p) % 4 == 0)
 			return prng_range(p, MS, 100 * MS);
 		return prng_range(p, 100 * MS, prng_next(p) & 1 ? 2 * SECOND : 10 * SECOND);
@@ -183,7 +184,7 @@ static struct plan_fault make_fault(struct prng *p, enum fault_kind kind, const 
 	return f;
 }
 
-/* Each standby is wanted at some time: as what it is, as a voter, or in somebody's place. */
+/* Schedule a non-member node to join as a standby, as a voter, or as a member's replacement. */
 static void add_newcomer(struct prng *p, unsigned at, struct plan *plan)
 {
 	static const enum fault_kind kinds[] = {FAULT_MEMBER_STANDBY, FAULT_MEMBER_STANDBY,
@@ -196,7 +197,7 @@ static void add_newcomer(struct prng *p, unsigned at, struct plan *plan)
 	plan->faults[plan->n++] = f;
 }
 
-/* Two of three who leave come back later. */
+/* Schedule each removed member to rejoin later, with probability 2/3. */
 static void add_returns(struct prng *p, struct plan *plan)
 {
 	for (size_t i = 0, n = plan->n; i < n; i++) {
@@ -224,7 +225,8 @@ static bool makes_sense(enum fault_kind kind, const struct plan *plan)
 	return plan->nodes + plan->standbys > 1 || (!has_peer(kind) && !has_mask(kind));
 }
 
-/* In one world of eight. From a stream of its own: other worlds stay as they were. */
+/* In one run out of eight, pick a node that starts on an old release; otherwise return 0. A
+ * separate PRNG stream keeps the other runs unchanged. */
 static unsigned held_node(uint64_t seed, unsigned n)
 {
 	struct prng p = world_stream(seed, 7);
@@ -232,7 +234,8 @@ static unsigned held_node(uint64_t seed, unsigned n)
 	return prng_next(&p) % 8 == 0 ? (unsigned)prng_range(&p, 1, n) : 0;
 }
 
-/* Every other world has clients of MCP, and more nodes that end, or are cut off from them. */
+/* In half of the runs, enable MCP clients and add faults that stop nodes or partition them from the
+ * clients. */
 static void add_mcp(uint64_t seed, struct plan *plan)
 {
 	static const enum fault_kind kinds[] = {FAULT_CRASH,      FAULT_CRASH, FAULT_CRASH,
@@ -248,10 +251,10 @@ static void add_mcp(uint64_t seed, struct plan *plan)
 		plan->mcp = prng_next(&p) % 2 == 0 ? 3 : 2;
 }
 
-/* In one world of eight, too: one member holds the state version back, another one dies, and
- * before it is missed the first is upgraded, so that the version is raised without the second.
- * That comes back with an earlier release, often when the log before is gone, and then with the
- * newest. */
+/* In one run out of eight, schedule an upgrade. One member holds back the state version. A second
+ * member crashes, and the first is upgraded before the crash is detected, so the version is raised
+ * without the second. The second then restarts on an older release, often after the log has been
+ * compacted, and finally on the latest release. */
 static void add_upgrade(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_stream(seed, 8);
@@ -273,8 +276,8 @@ static void add_upgrade(uint64_t seed, struct plan *plan)
 	plan->faults[plan->n++] = stop;
 }
 
-/* In one world of eight as well: one or two members are gone for a while, and their names have new
- * owners, of whom the second expects the first. */
+/* In one run out of eight, temporarily replace one or two members with nodes of another cluster
+ * that use the same names. The second foreign node expects the first as a peer. */
 static void add_strangers(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_stream(seed, 13);
@@ -287,16 +290,17 @@ static void add_strangers(uint64_t seed, struct plan *plan)
 	f.for_us = prng_range(&p, 3 * SECOND, 10 * SECOND);
 	plan->faults[plan->n++] = f;
 	if (plan->nodes < 5 && prng_next(&p) & 1)
-		return; /* the others are a majority */
+		return; /* the remaining members keep a quorum */
 	f.b = f.a;
 	f.a = f.a % plan->nodes + 1;
-	f.at_us++; /* behind the first, and they go together */
+	f.at_us++; /* start just after the first fault and end with it */
 	f.for_us--;
 	plan->faults[plan->n++] = f;
 }
 
-/* In one world of eight strangers flood the ports, half the time those of all nodes. Meanwhile a
- * majority is cut off one by one: its links have to come back through the crowd. */
+/* In one run out of eight, flood the distribution ports with unauthenticated connections, on all
+ * nodes in half of the cases. Meanwhile, isolate each node of a majority, so that its links must
+ * reconnect during the flood. */
 static void add_flood(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_stream(seed, 14);
@@ -320,7 +324,7 @@ static void add_flood(uint64_t seed, struct plan *plan)
 	}
 }
 
-/* In one world of eight a disk hangs, often for longer than anybody waits. */
+/* In one run out of eight, schedule a disk hang, often longer than any timeout. */
 static void add_hang(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_stream(seed, 15);

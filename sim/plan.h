@@ -1,6 +1,6 @@
-/* What goes wrong, and when: a list of timed faults made from a seed, or read from a file.
+/* Fault schedules. A plan is a list of timed faults, generated from a seed or read from a file.
  *
- * One line a fault, so that a schedule can be shortened and kept:
+ * The text format has one fault per line, so that a schedule can be minimized and saved:
  *
  *     seed 123
  *     nodes 5
@@ -9,10 +9,11 @@
  *     held 2
  *     mcp 1
  *     length 20.000000
- *     1.250000 cut 1 2 for 3.000000
- *     4.000000 crash 3 amount 2
+ *     1.250000 cut 1 2 for 3.000000 amount 0
+ *     4.000000 crash 3 0 for 0.000000 amount 2
  *
- * Nodes are counted from 1, standbys follow the nodes. a is a mask where a fault has several. */
+ * Nodes are numbered from 1, with the standbys last. For faults that affect a set of nodes, the
+ * first operand (a) is a bitmask. */
 #ifndef SIM_PLAN_H
 #define SIM_PLAN_H
 
@@ -24,7 +25,8 @@
 #include "base/status.h"
 #include "sim/limits.h"
 
-/* name, what a and b are, text for the legend and the table */
+/* All fault kinds, as X(enum suffix, keyword in schedule files, description for the legend and
+ * report). a, b and `amount` are the fields of struct plan_fault. */
 #define FAULT_MAP(X)                                                                               \
 	X(CUT, "cut", "both directions between a and b carry nothing, silently")                   \
 	X(CUT_ONE_WAY, "cut-one-way", "a no longer reaches b; b still reaches a")                  \
@@ -98,44 +100,58 @@ enum fault_kind {
 	    FAULT_KINDS
 };
 
+/* One scheduled fault, injected at virtual time at_us. FAULT_MAP gives the meaning of the node
+ * operands a and b, and of amount, for each kind. */
 struct plan_fault {
 	int64_t at_us;
-	int64_t for_us; /* it ends by itself then; 0: at once */
+	int64_t for_us; /* 0 for an instantaneous fault */
 	enum fault_kind kind;
 	unsigned a;
 	unsigned b;
 	int64_t amount;
 };
 
+/* The cluster size, workloads and fault schedule of one simulation run. */
 struct plan {
 	uint64_t seed;
-	unsigned nodes;    /* expected at founding */
-	unsigned standbys; /* not expected */
-	bool framed;       /* connections carry bytes, not messages */
-	unsigned held; /* this node takes the state up to version 1 until it was upgraded; 0: all
-	                  take the newest */
-	/* 1: MCP clients; 2: also stateful tools; 3: also nondeterministic and failing tools. New
-	 * tools need a new level, so that kept schedules replay unchanged. */
+	unsigned nodes;    /* nodes that bootstrap the cluster */
+	unsigned standbys; /* additional nodes that may join later */
+	bool framed;       /* simulate connections as byte streams instead of whole messages */
+	unsigned held; /* node limited to state version 1 until it is upgraded, or 0 for none */
+	/* MCP workload level: 1 enables MCP clients, 2 adds stateful tools, and 3 adds
+	 * nondeterministic and failing tools. New tools need a new level, so that saved schedules
+	 * replay unchanged. */
 	unsigned mcp;
-	int64_t length_us; /* then everything heals */
+	int64_t length_us; /* length of the fault phase, after which all faults heal */
 	size_t n;
-	struct plan_fault faults[SIM_PLAN_MAX]; /* in order of time */
+	struct plan_fault faults[SIM_PLAN_MAX]; /* sorted by start time */
 };
 
-/* The plan of a seed. nodes and length_us: 0: as the seed says. */
+/* Generate a fault schedule deterministically from a seed. Pass 0 for nodes or length_us to derive
+ * that value from the seed as well. */
 void plan_make(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret);
 
+/* Write a fault schedule in the text format that plan_read() parses. */
 void plan_print(const struct plan *p, FILE *out);
-/* ST_MALFORMED with the line's number in *line. */
+/* Parse a fault schedule from a file. Returns ST_OK, or ST_MALFORMED with the line number in
+ * *line. */
 CHECKED enum status plan_read(FILE *in, struct plan *ret, unsigned *line);
 
+/* Return the keyword for a fault kind in schedule files, such as "crash". */
 const char *fault_word(enum fault_kind kind);
+
+/* Return a one-line description of a fault kind, as a static string. */
 const char *fault_text(enum fault_kind kind);
 
-/* Carry a fault out, or end it (environment/fault.c). */
 struct world;
+
+/* Inject the fault at the given index of the run's schedule. */
 void fault_begin(struct world *w, size_t at);
+
+/* End the fault at the given index of the run's schedule, once its duration has elapsed. */
 void fault_end(struct world *w, size_t at);
+
+/* Clear all active faults at the end of the run's fault phase. */
 void fault_heal_all(struct world *w);
 
 #endif

@@ -11,14 +11,14 @@
 #include <unistd.h>
 
 enum {
-	RUN_LIMIT_S = 300, /* a world that does not end is a failure, too */
-	RUN_WINDOW = 64,   /* worlds begun or waiting for an earlier one to be told */
-	PIPE_PIECE = 4096, /* Linux: so much is written to a pipe in one piece */
+	RUN_LIMIT_S = 300, /* a run that exceeds this time fails */
+	RUN_WINDOW = 64,   /* maximum runs started but not yet reported */
+	PIPE_PIECE = 4096, /* largest atomic pipe write on Linux */
 };
 
 static_assert(sizeof(struct run_result) <= PIPE_PIECE, "a result is written in one piece");
 
-/* Of this process: other work of the machine does not count. */
+/* Return the CPU time of this process, which excludes other load on the machine. */
 static int64_t cpu_us(void)
 {
 	struct timespec t;
@@ -56,10 +56,10 @@ static void child(const struct sim_options *options, const struct plan *plan, bo
 	_exit(write(out, &result, sizeof result) == (ssize_t)sizeof result ? 0 : 1);
 }
 
-/* One child process with its world. */
+/* A child process that executes one simulation run. */
 struct child {
 	pid_t pid;
-	int fd; /* its result comes here; -1: there is none (any more) */
+	int fd; /* pipe for the result, or -1 if the child is not running */
 	struct plan plan;
 	struct run_result result;
 };
@@ -87,7 +87,7 @@ static void child_start(const struct sim_options *options, bool quiet, struct ch
 		ret->fd = ends[0];
 }
 
-/* Waits for it, unless its result is there. */
+/* Wait for a child and store its result. Does nothing if the result was already collected. */
 static void child_finish(struct child *c)
 {
 	struct run_result *r = &c->result;
@@ -97,7 +97,7 @@ static void child_finish(struct child *c)
 
 	if (c->fd < 0)
 		return;
-	/* Results are smaller than a pipe: they come whole or not at all. */
+	/* The result fits in one atomic pipe write, so a partial read is impossible. */
 	n = read(c->fd, &said, sizeof said);
 	(void)close(c->fd);
 	c->fd = -1;
@@ -121,9 +121,9 @@ void run_apart(const struct sim_options *options, const struct plan *plan, bool 
 	*ret = c.result;
 }
 
-/* --- Many ---------------------------------------------------------------------------- */
+/* --- Parallel runs --------------------------------------------------------------------------- */
 
-/* Wait until some of them end; how many did. */
+/* Wait for at least one child in [from, to) to finish. Returns the number that finished. */
 static unsigned collect(struct child *children, uint64_t from, uint64_t to)
 {
 	struct pollfd fds[RUN_WINDOW];
@@ -133,7 +133,7 @@ static unsigned collect(struct child *children, uint64_t from, uint64_t to)
 		fds[i - from] =
 		    (struct pollfd){.fd = children[i % RUN_WINDOW].fd, .events = POLLIN};
 	if (poll(fds, to - from, -1) < 0)
-		return 0; /* a signal */
+		return 0; /* interrupted by a signal */
 	for (uint64_t i = from; i < to; i++) {
 		if (fds[i - from].revents == 0)
 			continue;
@@ -184,7 +184,7 @@ void run_series(const struct sim_options *options, const struct run_series *s)
 
 /* --- Shrinking ----------------------------------------------------------------------- */
 
-/* Failures are the same when the same checker found them. */
+/* Return true if run b failed in the same checker as run a. */
 static bool same(const struct run_result *a, const struct run_result *b)
 {
 	size_t len = strcspn(a->failure, ":");
@@ -192,7 +192,8 @@ static bool same(const struct run_result *a, const struct run_result *b)
 	return b->failed && strncmp(a->failure, b->failure, len + 1) == 0;
 }
 
-/* Try without the faults [from, from + n). */
+/* Rerun the plan without the faults [from, from + n). If the same checker still fails, keep the
+ * shorter plan and return true. */
 static bool try_without(const struct sim_options *options, struct plan *plan, size_t from, size_t n,
                         const struct run_result *goal)
 {

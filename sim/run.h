@@ -1,38 +1,44 @@
-/* Runs worlds one by one, each in a process of its own: an assertion that fails in one of them
- * is a failure like any other. */
+/* Simulation runner. Each run can execute in its own process, so that a failed assertion is
+ * reported like any other failure. */
 #ifndef SIM_RUN_H
 #define SIM_RUN_H
 
 #include "sim/world.h"
 
+/* Outcome and statistics of one simulation run. */
 struct run_result {
 	bool failed;
 	char failure[SIM_FAILURE_MAX];
 	uint64_t hash;
-	int64_t cpu_us; /* processor time that it took */
+	int64_t cpu_us; /* CPU time used by the run */
 	struct sim_stats stats;
 };
 
-/* Run a plan here. */
+/* Simulate a fault schedule in the calling process and store the outcome in *ret. */
 void run_here(const struct sim_options *options, const struct plan *plan, struct run_result *ret);
 
-/* Run it in a child. quiet: what the child prints is dropped. */
+/* Simulate a fault schedule in a child process and wait for the result. A crash or timeout is
+ * reported as a failure in *ret. If quiet is set, the child's stderr is discarded. */
 void run_apart(const struct sim_options *options, const struct plan *plan, bool quiet,
                struct run_result *ret);
 
-/* Worlds of consecutive seeds, several at a time. */
+/* Parameters for a series of simulation runs with consecutive seeds. */
 struct run_series {
-	const struct plan *plan; /* the schedule of all of them; NULL: as each seed says */
-	uint64_t first;          /* seed */
+	const struct plan *plan; /* schedule for all runs, or NULL to generate one per seed */
+	uint64_t first;
 	uint64_t n;
-	unsigned jobs; /* at a time; 0: one */
+	unsigned jobs; /* number of parallel runs; 0 means 1 */
 	void *arg;
-	/* Called for each in the order of the seeds, however many run at a time. */
+	/* Called once per run, in seed order regardless of the number of parallel jobs. */
 	void (*done)(void *arg, const struct plan *plan, const struct run_result *result);
 };
+
+/* Simulate series->n consecutive seeds in child processes. Blocks until all results have been
+ * passed to series->on_result. */
 void run_series(const struct sim_options *options, const struct run_series *series);
 
-/* The shortest plan found that fails in the same check. Prints its steps on err. */
+/* Minimize a failing schedule in place, by removing faults for as long as the same checker still
+ * fails. Prints progress to err. */
 void run_shrink(const struct sim_options *options, struct plan *plan, FILE *err);
 
 #endif

@@ -69,7 +69,7 @@ double sums_ratio(int64_t virtual_us, int64_t cpu_us)
 	return (double)virtual_us / (double)(cpu_us > 0 ? cpu_us : 1);
 }
 
-/* Half of the fence margins are no longer than this. */
+/* Return the median fence margin, rounded up to a histogram bucket boundary. */
 static double median_ms(const struct sim_stats *s)
 {
 	uint64_t n = 0;

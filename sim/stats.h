@@ -1,4 +1,4 @@
-/* What many worlds went through, together, and the tables that doc/testing.md shows of it. */
+/* Aggregates statistics over simulation runs and prints the tables shown in doc/testing.md. */
 #ifndef SIM_STATS_H
 #define SIM_STATS_H
 
@@ -6,9 +6,9 @@
 
 #include "sim/run.h"
 
-enum { SUMS_FAILED_MAX = 32 }; /* seeds of failures that are kept by name */
+enum { SUMS_FAILED_MAX = 32 }; /* maximum number of failing seeds listed in the report */
 
-/* Worlds of one size. */
+/* Totals for the simulation runs with one cluster size. */
 struct sums_size {
 	uint64_t n;
 	uint64_t failed;
@@ -16,24 +16,27 @@ struct sums_size {
 	int64_t cpu_us;
 };
 
+/* Totals over a series of simulation runs. Zero-initialize before use. */
 struct sums {
 	uint64_t n;
 	uint64_t failed;
 	int64_t cpu_us;
 	struct sim_stats stats;
-	struct sums_size sizes[SIM_NODES_MAX + 1]; /* by nodes at the beginning */
-	uint64_t failures[SUMS_FAILED_MAX];        /* the first ones' seeds */
+	struct sums_size sizes[SIM_NODES_MAX + 1]; /* indexed by initial cluster size */
+	uint64_t failures[SUMS_FAILED_MAX];        /* seeds of the first failed runs */
 };
 
+/* Add the result of one simulation run to the totals. */
 void sums_add(struct sums *s, const struct plan *plan, const struct run_result *result);
 
-/* The tables: all worlds from this seed on, by size, by fault. */
+/* Print the simulation report as Markdown tables: overall, by cluster size and by fault kind.
+ * first_seed is the seed of the first run in the series. */
 void sums_print(const struct sums *s, uint64_t first, FILE *out);
 
-/* One line about them. */
+/* Print a one-line summary: number of seeds, failures, virtual hours and speedup. */
 void sums_print_line(const struct sums *s, FILE *out);
 
-/* Virtual time over processor time. */
+/* Return how much faster than real time a simulation ran: virtual time divided by CPU time. */
 double sums_ratio(int64_t virtual_us, int64_t cpu_us);
 
 #endif

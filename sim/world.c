@@ -21,7 +21,7 @@ enum {
 	MILLION = 1000000,
 };
 
-/* --- The heap ------------------------------------------------------------------------ */
+/* --- Event heap ------------------------------------------------------------------------------ */
 
 static bool before(const struct event *x, const struct event *y)
 {
@@ -85,7 +85,7 @@ void world_turn_at(struct node *node, int64_t at_us)
 	w->turns[node->at] = (struct turn){at_us, at_us == INT64_MAX ? 0 : w->heap.order++};
 }
 
-/* False: nothing happens any more. */
+/* Get the earliest pending event or node wakeup. Returns false if nothing is scheduled. */
 static bool next_event(struct world *w, struct event *ret)
 {
 	const struct turn *first = &w->turns[0];
@@ -106,7 +106,7 @@ static bool next_event(struct world *w, struct event *ret)
 	return ret->at_us < INT64_MAX;
 }
 
-/* --- Chance, clocks ------------------------------------------------------------------ */
+/* --- Randomness and clocks ------------------------------------------------------------------- */
 
 struct prng world_stream(uint64_t seed, uint64_t purpose)
 {
@@ -178,7 +178,7 @@ void clock_stop_for(struct node *node, int64_t us)
 	clock_distrust(node);
 }
 
-/* --- Story and failure --------------------------------------------------------------- */
+/* --- Tracing and failure reporting ----------------------------------------------------------- */
 
 void world_note(struct world *w, uint64_t what, uint64_t a, uint64_t b)
 {
@@ -285,7 +285,7 @@ void world_legend(FILE *out)
 		fprintf(out, "#   %-14s %s\n", fault_word(i), fault_text(i));
 }
 
-/* --- Running ------------------------------------------------------------------------- */
+/* --- Main loop ------------------------------------------------------------------------------- */
 
 static void dispatch_node(struct world *w, const struct event *ev)
 {
@@ -431,7 +431,7 @@ void world_free(struct world *w)
 {
 	if (w == NULL)
 		return;
-	w->failed = true; /* what the ends of processes still say is of no interest */
+	w->failed = true; /* ignore check failures during teardown */
 	w->options.trace = false;
 	for (unsigned i = 0; i < w->n; i++)
 		process_free(&w->nodes[i]);

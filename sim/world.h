@@ -1,10 +1,10 @@
-/* One simulated world: a clock, an event heap, nodes, a network, clients and checkers, all
- * from one seed. Nothing in it reads a real clock, an address or a file.
+/* One deterministic simulation run: a virtual clock, an event heap, nodes, a network, clients and
+ * checkers, all derived from one seed. Nothing in it depends on a real clock, address or file.
  *
- * A node is production's core.c with everything below it. The world gives it what production
- * gets from the operating system: time, randomness, a network, a disk. Whatever reaches a node
- * (a message, a link that came up, a finished write) waits in its inbox; a turn of its loop
- * takes the inbox and calls core_run(), as the loop in io/ does. */
+ * A simulated node runs the production core.c and the modules below it. The simulator supplies what
+ * the operating system normally would: time, randomness, a network and a disk. Inputs to a node
+ * (messages, new links, completed writes) are queued in its inbox. Each iteration of its event loop
+ * drains the inbox and calls core_run(), as the production loop does. */
 #ifndef SIM_WORLD_H
 #define SIM_WORLD_H
 
@@ -38,137 +38,146 @@ struct callers;
 struct uv_loop_s;
 
 enum event_type {
-	EVENT_TURN,    /* a node's loop turns: a = node */
+	EVENT_TURN,    /* run one iteration of a node's event loop: a = node */
 	EVENT_PACKET,  /* a packet may have arrived: a = connection, b = direction and class */
-	EVENT_DIALLED, /* a handshake ends: a = lower node, b = higher node */
-	EVENT_NET,     /* silence and dialling are looked at */
-	EVENT_CLIENT,  /* a client acts: a = client */
-	EVENT_REPLY,   /* a client's answer leaves its node: a = client, b = operation */
-	EVENT_READER,  /* a reader asks, or loses patience: a = reader, b = its attempt */
-	EVENT_FAULT,   /* a fault begins: a = place in the plan */
-	EVENT_END,     /* a fault ends: a = place in the plan */
-	EVENT_START,   /* a process starts: a = node, b = its life */
-	EVENT_CLOSE,   /* a process that stops in good order closes: a = node, b = its life */
-	EVENT_HEAL,    /* all faults end for good */
-	EVENT_LOOP,    /* a node's second thread runs: a = node */
-	EVENT_WIRE,    /* HTTP: a = connection, b = 1: a request comes to its node; 0: an answer */
-	EVENT_TOOL,    /* a tool goes on: a = its work */
-	EVENT_CALLER,  /* an MCP client acts: a = who, b = its timer */
+	EVENT_DIALLED, /* a handshake finishes: a = lower node, b = higher node */
+	EVENT_NET,     /* periodic check of idle timeouts and reconnects */
+	EVENT_CLIENT,  /* run a client's next action: a = client */
+	EVENT_REPLY,   /* a node sends a reply to a client: a = client, b = operation */
+	/* a stream reader sends a request or times out: a = reader, b = attempt */
+	EVENT_READER,
+	EVENT_FAULT,   /* a fault begins: a = index in the plan */
+	EVENT_END,     /* a fault ends: a = index in the plan */
+	EVENT_START,   /* a process starts: a = node, b = process generation */
+	EVENT_CLOSE,   /* a graceful shutdown closes the process: a = node, b = generation */
+	EVENT_HEAL,    /* all faults end permanently */
+	EVENT_LOOP,    /* run a node's HTTP thread: a = node */
+	/* HTTP data arrives: a = connection, b = 1 for a request, 0 for a response */
+	EVENT_WIRE,
+	EVENT_TOOL,    /* a tool takes its next step: a = tool execution */
+	EVENT_CALLER,  /* an MCP client's timer fires: a = client, b = timer */
 };
 
+/* A simulator event scheduled at virtual time at_us. enum event_type gives the meaning of the
+ * arguments a and b. */
 struct event {
 	int64_t at_us;
-	uint64_t order; /* ties go to who asked first */
+	uint64_t order; /* scheduling order, which breaks ties in at_us */
 	enum event_type type;
 	uint64_t a;
 	uint64_t b;
 };
 
+/* Binary min-heap of pending simulator events, ordered by time and sequence number. */
 struct heap {
 	struct event *items; /* owned */
 	size_t n;
 	size_t cap;
-	uint64_t order; /* events ever added */
+	uint64_t order; /* sequence number for the next event */
 };
 
-/* When a node's loop turns next. There is one for each node, and it moves far more often than
- * it comes, so that turns stand beside the heap. */
+/* The time of a node's next event loop iteration. Each node has one wakeup, which is rescheduled
+ * far more often than it fires and is therefore kept outside the event heap. */
 struct turn {
-	int64_t at_us; /* INT64_MAX: none is planned */
+	int64_t at_us; /* INT64_MAX if no wakeup is scheduled */
 	uint64_t order;
 };
 
-/* What waits for a node's next turn. */
+/* Kinds of input that are queued for a simulated node's next event loop iteration. */
 enum input_type { INPUT_UP, INPUT_DOWN, INPUT_LIFE, INPUT_DEAD, INPUT_MESSAGE, INPUT_STRANGER };
+
+/* A message or connection event in a simulated node's inbox. */
 struct input {
 	struct queue link;
 	enum input_type type;
-	unsigned from;  /* node */
-	uint64_t epoch; /* of the connection, as this node counts them */
+	unsigned from;  /* index of the peer node */
+	uint64_t epoch; /* connection epoch, as numbered by the receiving node */
 	size_t len;
 	uint8_t bytes[];
 };
 
-/* A node's CLOCK_BOOTTIME: linear in the world's time since it was last set. */
+/* A node's simulated CLOCK_BOOTTIME: a linear function of virtual time since its last
+ * adjustment. */
 struct node_clock {
-	int64_t set_us;    /* world's time then */
-	int64_t value_us;  /* its own time then */
-	int64_t drift_ppm; /* faster by this since then */
-	int64_t wall_ms;   /* wall clock minus its own time */
-	int64_t asked_us;  /* world's time when its process last read it; -1: anew */
-	int64_t told_us;   /* ... and what it read */
+	int64_t set_us;    /* virtual time of the last adjustment */
+	int64_t value_us;  /* clock value at set_us */
+	int64_t drift_ppm; /* drift since set_us; positive is faster */
+	int64_t wall_ms;   /* wall clock minus boot clock */
+	int64_t asked_us;  /* virtual time of the cached reading, or -1 if none */
+	int64_t told_us;   /* clock value at cached_at_us */
 };
 
 enum process_state { PROCESS_DOWN, PROCESS_UP, PROCESS_STOPPING };
 
+/* A simulated machine: its clock, disk, erlmcp process and active faults. */
 struct node {
 	struct world *world;
-	unsigned at; /* place in world->nodes */
+	unsigned at; /* index in world->nodes */
 	char name[NODE_NAME_MAX];
 	struct core_config config;
 	struct node_clock clock;
-	struct prng random; /* its operating system's */
+	struct prng random; /* the simulated operating system's random source */
 
 	enum process_state state;
-	uint64_t life;          /* grows with every process: events of older ones are void */
-	struct core *core;      /* NULL unless a process runs */
-	struct state *clients;  /* what its clients use of it */
-	struct port *port;      /* ... and those who send messages */
-	struct uv_loop_s *loop; /* its second one, for HTTP clients; NULL: there is none */
-	bool leaves;            /* it closes in good order, and says so to its clients */
-	struct queue inbox;     /* of struct input */
-	bool dead;              /* died in the middle of a turn: nothing it does leaves any more */
-	bool forgot;            /* it had an identity when it started: promises are forgotten */
-	bool fatal;             /* CORE_FATAL was told */
-	bool reset;             /* comes back as a new, empty incarnation */
-	bool aside;             /* an operator moves its directory aside */
-	bool older;             /* it has an earlier release when it starts */
-	raft_index older_snapshot; /* on its disk when it got that */
-	uint32_t takes;            /* its release takes the state up to this version */
-	bool removed;              /* it stopped because it is no member any more */
+	uint64_t life;          /* incremented per process, to discard stale events */
+	struct core *core;      /* NULL unless the process is running */
+	struct state *clients;  /* state API used by the node's clients */
+	struct port *port;      /* IPC endpoint for message-based clients */
+	struct uv_loop_s *loop; /* event loop of the HTTP thread, or NULL */
+	bool leaves;            /* closing gracefully, so clients are notified */
+	struct queue inbox;     /* queue of struct input */
+	bool dead;              /* crashed mid-iteration; further output is discarded */
+	bool forgot;            /* restarted with an identity; earlier promises are lost */
+	bool fatal;             /* CORE_FATAL was reported */
+	bool reset;             /* will restart as a new, empty incarnation */
+	bool aside;             /* an operator will move the data directory aside */
+	bool older;             /* will start with an older release */
+	raft_index older_snapshot; /* snapshot on disk at the time of the downgrade */
+	uint32_t takes;            /* highest state version that its release supports */
+	bool removed;              /* stopped after being removed from the cluster */
 	bool closed;               /* core_close() has finished */
-	bool paused;               /* SIGSTOP or a suspended machine: takes no turns */
-	int64_t paused_us;         /* since then */
-	int64_t asleep_us;         /* what was left of its timer when it was suspended */
-	int64_t ahead_us;          /* within a turn: time lost by a pause in the middle of it */
-	int64_t away_until_us;     /* such a pause lasts until then */
-	bool crowded;              /* ... and is the work of strangers alone */
-	unsigned crash_in;         /* dies at this many effects from now; 0: not planned */
-	unsigned stall_in;         /* pauses at this many effects from now; 0: not planned */
-	int64_t stall_us;          /* for so long */
+	bool paused;               /* not running, due to SIGSTOP or machine suspend */
+	int64_t paused_us;         /* start of the pause */
+	int64_t asleep_us;         /* time left on its timer when it was suspended */
+	int64_t ahead_us;          /* time lost to a stall in the current loop iteration */
+	int64_t away_until_us;     /* end of the current stall */
+	bool crowded;              /* the stall is caused only by a connection flood */
+	unsigned crash_in;         /* side effects left until a crash; 0 disables */
+	unsigned stall_in;         /* side effects left until a stall; 0 disables */
+	int64_t stall_us;          /* duration of the scheduled stall */
 	unsigned
-	    snapshotter_crash_in; /* dies at this many chunks of its own snapshots from now; 0 */
-	unsigned fetch_crash_in;  /* ... of fetched ones */
-	int64_t busy_us;          /* a slow processor: turns come later by up to this */
-	int64_t start_us;         /* world's time when this process started */
-	int64_t start_own_us;     /* the same on its own clock */
-	uint64_t epoch;           /* connections of this process so far */
-	unsigned keeps;           /* mask of the nodes that it keeps a link to */
+	    snapshotter_crash_in; /* snapshot chunks left until a crash; 0 disables */
+	unsigned fetch_crash_in;  /* fetched chunks left until a crash; 0 disables */
+	int64_t busy_us;          /* maximum extra wakeup delay, modeling a slow CPU */
+	int64_t start_us;         /* process start in virtual time */
+	int64_t start_own_us;     /* process start on the node's clock */
+	uint64_t epoch;           /* number of connections this process has had */
+	unsigned keeps;           /* bitmask of the peers it maintains links to */
 
-	struct disk disk;               /* survives processes */
-	struct disk copies[SIM_COPIES]; /* old copies of it */
+	struct disk disk;               /* persists across process restarts */
+	struct disk copies[SIM_COPIES]; /* earlier copies of the disk */
 	bool copied[SIM_COPIES];
-	bool untrusted_clock; /* ran outside of the stated bounds at any time of this process */
-	struct crowd *crowd;  /* floods its port; NULL: nobody does */
-	bool stranger;        /* a node of another cluster has its name: workloads/foreign_node.h */
-	struct disk home_disk; /* what it has itself, meanwhile */
+	bool untrusted_clock; /* the clock violated the drift bound during this process */
+	struct crowd *crowd;  /* active connection flood, or NULL */
+	bool stranger;        /* replaced by another cluster's node (workloads/foreign_node.h) */
+	struct disk home_disk; /* the original disk, while is_foreign is set */
 	struct cluster_config home_config;
-	bool countdown; /* CORE_COUNTDOWN is up */
-	bool hand_over; /* a hand-over was asked for and has not ended */
+	bool countdown; /* the minority shutdown countdown is running */
+	bool hand_over; /* a leadership transfer is in progress */
 };
 
+/* Options of a simulation run: seed, tracing and overrides for the generated plan. */
 struct sim_options {
 	uint64_t seed;
-	bool trace;        /* tell the story on out */
-	bool messages;     /* ... with every message */
-	FILE *out;         /* of the story */
-	FILE *history;     /* JSON lines of the clients' operations, or NULL */
-	int64_t length_us; /* of the faults; 0: as the seed says */
-	unsigned nodes;    /* 0: as the seed says */
+	bool trace;        /* print an event trace to out */
+	bool messages;     /* include every peer message in the trace */
+	FILE *out;         /* destination of the trace */
+	FILE *history;     /* receives the client history as JSON lines; may be NULL */
+	int64_t length_us; /* length of the fault phase, or 0 to derive it from the seed */
+	unsigned nodes;    /* cluster size, or 0 to derive it from the seed */
 };
 
-/* What a run counted. */
-/* What becomes of the calls of MCP clients. */
+/* Counters for the calls of simulated MCP clients, as X(enum suffix, label in the report). */
 #define SIM_CALL_MAP(X)                                       \
 	X(ANSWERED, "answered")                               \
 	X(UNKNOWN, "outcome unknown")                         \
@@ -188,6 +197,7 @@ enum sim_call_fate {
 	    SIM_CALL_FATES
 };
 
+/* Counters collected during a simulation run. */
 struct sim_stats {
 	int64_t virtual_us;
 	uint64_t events;
@@ -195,48 +205,49 @@ struct sim_stats {
 	uint64_t ops_ok;
 	uint64_t ops_fail;
 	uint64_t ops_unknown;
-	uint64_t reads_checked;  /* reads whose confirmations were counted */
-	uint64_t writes_checked; /* writes whose places on disks were counted */
-	uint64_t histories;      /* judged: one a world */
-	uint64_t undecided;      /* of them not decided within the budget of steps */
-	uint64_t lin_steps;      /* taken for all of them */
-	uint64_t followed;       /* events that readers were told */
+	uint64_t reads_checked;  /* reads checked for quorum confirmation */
+	uint64_t writes_checked; /* writes checked for durability on a quorum */
+	uint64_t histories;      /* histories checked for linearizability, one per run */
+	uint64_t undecided;      /* histories whose check exhausted the step budget */
+	uint64_t lin_steps;      /* total steps of the linearizability search */
+	uint64_t followed;       /* events delivered to stream readers */
 	uint64_t calls[SIM_CALL_FATES];
 	uint64_t commits;
 	uint64_t elections;
-	uint64_t orphaned;  /* followers that were told of their leader's death */
-	uint64_t takeovers; /* elections won while the leader before lived and did not know it */
+	uint64_t orphaned;  /* followers notified that their leader had died */
+	uint64_t takeovers; /* elections won while the old leader was running and unaware */
 	int64_t
-	    margin_min_us; /* shortest time from the end of its side's service to the election */
+	    margin_min_us; /* minimum time from fencing the old leader's side to the election */
 	uint32_t
-	    margins[SIM_MARGINS];     /* these times, in steps of SIM_MARGIN_US; the last: longer */
-	uint64_t snapshots;           /* taken */
-	uint64_t chunks_stored;       /* of taken and of fetched ones */
-	uint64_t chunks_reused;       /* by snapshots: equal to those of the one before */
-	uint64_t chunks_read;         /* by fetches, from the own disk */
-	uint64_t fetches;             /* begun */
-	uint64_t fetches_done;        /* of them */
-	uint64_t fetches_given_up;    /* for a newer snapshot, or for ever */
-	uint64_t fetches_cut_off;     /* by the end of the process */
-	uint64_t steps;               /* of changes of the members */
-	uint64_t stand_ins;           /* standbys that take over */
-	uint64_t orders;              /* about members, carried out or begun */
-	uint64_t refused_entries;     /* newer states that an earlier release met in the log ... */
-	uint64_t refused_snapshots;   /* ... in a snapshot of the leader's ... */
-	uint64_t refused_starts;      /* ... or on its own disk */
-	uint64_t removals;            /* nodes that stopped because they are no members any more */
-	uint64_t faults[FAULT_KINDS]; /* carried out */
+	    margins[SIM_MARGINS];     /* histogram of fence margins; the last bucket is unbounded */
+	uint64_t snapshots;           /* snapshots taken */
+	uint64_t chunks_stored;       /* chunks written for local and fetched snapshots */
+	uint64_t chunks_reused;       /* chunks unchanged since the previous snapshot */
+	uint64_t chunks_read;         /* chunks that fetches read from the local disk */
+	uint64_t fetches;             /* snapshot fetches started */
+	uint64_t fetches_done;        /* snapshot fetches completed */
+	uint64_t fetches_given_up;    /* superseded by a newer snapshot, or canceled */
+	uint64_t fetches_cut_off;     /* fetches ended by process exit */
+	uint64_t steps;               /* steps of membership changes */
+	uint64_t stand_ins;           /* standbys promoted to replace a voter */
+	uint64_t orders;              /* operator commands started or completed */
+	uint64_t refused_entries;     /* log entries too new for a node's release */
+	uint64_t refused_snapshots;   /* leader snapshots too new for a node's release */
+	uint64_t refused_starts;      /* starts with on-disk state too new for the release */
+	uint64_t removals;            /* nodes that stopped after removal from the cluster */
+	uint64_t faults[FAULT_KINDS]; /* faults injected, by kind */
 };
 
+/* The complete state of one deterministic simulation run. */
 struct world {
 	struct sim_options options;
-	struct plan plan; /* what goes wrong, and when */
+	struct plan plan; /* the fault schedule */
 	int64_t now_us;
 	struct heap heap;
-	struct turn turns[SIM_NODES_MAX]; /* by node */
-	struct prng random;               /* of the world itself */
+	struct turn turns[SIM_NODES_MAX]; /* indexed by node */
+	struct prng random;               /* PRNG for the simulator's own decisions */
 	struct node nodes[SIM_NODES_MAX];
-	unsigned n;              /* plan.nodes, then plan.standbys */
+	unsigned n;              /* node count: plan.nodes + plan.standbys */
 	struct network *net;     /* owned */
 	struct clients *clients; /* owned */
 	struct things *things;   /* owned */
@@ -244,54 +255,80 @@ struct world {
 	struct checks *checks;   /* owned */
 	struct orders *orders;   /* owned */
 	struct wires *wires;     /* owned */
-	struct tools *tools;     /* owned, as what they remember: */
+	struct tools *tools;     /* owned, as is the tool state below */
 	struct memories *memories;
 	struct callers *callers; /* owned */
-	bool healed;             /* no fault any more */
+	bool healed;             /* the fault phase has ended */
 	int64_t healed_us;
-	int64_t settled_us; /* everything has served again for a while; 0: not yet */
-	bool wild_clocks;   /* one ran outside of the stated bounds */
-	uint64_t hash;      /* of everything that happened */
+	int64_t settled_us; /* when stable service resumed after healing, or 0 */
+	bool wild_clocks;   /* some node's clock violated the drift bound */
+	uint64_t hash;      /* running hash of all events, to verify determinism */
 	struct sim_stats stats;
 	bool failed;
-	char failure[SIM_FAILURE_MAX]; /* the first failed check: its name and what it saw */
+	char failure[SIM_FAILURE_MAX]; /* checker name and message of the first failure */
 };
 
-/* A world for this plan (whose seed gives everything else). Options are copied. */
+/* Create a simulation run for a plan, whose seed determines all random choices. The options and
+ * plan are copied. Release the result with world_free(). */
 struct world *world_new(const struct sim_options *options, const struct plan *plan);
+
+/* Free a simulation run with its nodes, workloads and checkers. w may be NULL. */
 void world_free(struct world *w);
 
-/* Run it to its end. True when no check failed. */
+/* Run the simulation until it ends or a check fails. Returns true if all checks passed; otherwise
+ * w->failure describes the failure. */
 bool world_run(struct world *w);
 
+/* Schedule an event at virtual time at_us, or now if that time has passed. Events with equal times
+ * run in scheduling order. enum event_type gives the meaning of a and b. */
 void world_at(struct world *w, int64_t at_us, enum event_type type, uint64_t a, uint64_t b);
-/* The node's loop turns then, and not at the time that was planned before. */
+/* Schedule a node's next event loop iteration at virtual time at_us, replacing its pending wakeup.
+ * INT64_MAX cancels the wakeup. */
 void world_turn_at(struct node *node, int64_t at_us);
 
-/* Everything that happens goes into the hash of the run. */
+/* Mix an event and the current virtual time into the run's hash, which is used to verify
+ * determinism. */
 void world_note(struct world *w, uint64_t what, uint64_t a, uint64_t b);
 
-/* One line of the story. */
+/* Print one line of the simulation trace, if tracing is enabled. code is a short tag from the trace
+ * legend. node is NULL for events that concern no single node. */
 void world_tell(struct world *w, const struct node *node, const char *code, const char *fmt, ...)
     PRINTF(4, 5);
+
+/* Return true if the run prints an event trace. */
 bool world_tells(const struct world *w);
+
+/* Print the meaning of every trace tag and fault kind. */
 void world_legend(FILE *out);
 
-/* A check failed. Only the first failure is kept. */
+/* Fail the simulation run with a formatted message, prefixed by the checker's name. Only the first
+ * failure is kept. */
 void world_fail(struct world *w, enum check check, const char *fmt, ...) PRINTF(3, 4);
 
-/* A stream of random numbers of its own for this purpose. */
+/* Derive an independent PRNG from a seed. Each use has its own stream_id, so that its draws do not
+ * affect the others. */
 struct prng world_stream(uint64_t seed, uint64_t purpose);
+
+/* Return true with the given probability in percent, using one draw from p. */
 bool world_chance(struct prng *p, unsigned percent);
 
-/* A node's own time at a moment of the world, and back. */
+/* Return the value of a node's drifting clock at virtual time world_us, in microseconds. */
 int64_t clock_read(const struct node *node, int64_t world_us);
-/* The same for whoever asks often at one moment. */
+/* Return the value of a node's clock at virtual time world_us, caching it for repeated reads at the
+ * same instant. */
 int64_t clock_ask(struct node *node, int64_t world_us);
+
+/* Return the virtual time at which a node's clock reaches local_us. */
 int64_t clock_world(const struct node *node, int64_t own_us);
-/* It runs outside of the stated bounds. */
+/* Record that a node's clock has violated the assumed drift bound, so that checkers skip the
+ * guarantees that depend on it. */
 void clock_distrust(struct node *node);
+
+/* Set a node's clock drift from now on, in parts per million. A drift of more than 5000 ppm in
+ * either direction marks the clock as untrusted. */
 void clock_set_drift(struct node *node, int64_t drift_ppm);
+
+/* Set a node's clock back as if it had stopped for us microseconds, and mark it as untrusted. */
 void clock_stop_for(struct node *node, int64_t us);
 
 #endif

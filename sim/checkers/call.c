@@ -1,4 +1,4 @@
-/* Checkers of what MCP clients see. What doc/mcp.md allows is allowed, and nothing more. */
+/* Checks that MCP clients observe only the behavior that doc/mcp.md permits. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -6,8 +6,8 @@
 #include "sim/workloads/mcp_client.h"
 
 enum {
-	SETTLE_US = 3000000, /* a disturbance is felt for so long */
-	SILENT_US = 4000000, /* longer than any tool, also when it begins anew */
+	SETTLE_US = 3000000, /* a fault may still affect calls for this long after it ends */
+	SILENT_US = 4000000, /* longer than any tool execution, including a restart */
 };
 
 static const struct tool *tool_of(const struct tool_call *t)
@@ -15,7 +15,8 @@ static const struct tool *tool_of(const struct tool_call *t)
 	return tools_deed(t->caller->world, t->number)->tool;
 }
 
-/* All nodes were in order, and in sight of each other, all the time. */
+/* Return true if all nodes have been healthy and mutually reachable since SETTLE_US before the call
+ * started. */
 static bool was_calm(const struct tool_call *t)
 {
 	const struct world *w = t->caller->world;
@@ -46,8 +47,8 @@ static void check_done(const struct tool_call *t, const char *text)
 		world_fail(w, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " is answered \"%s\", which no run returned", t->number,
 		           text);
-	/* Sent once more it is another call, unless nobody knew any more that the first was over.
-	 */
+	/* A request that the client sends again is a new call, unless the record of the first
+	 * call's completion was lost. */
 	if (!d->tool->read_only && d->effects != d->wanted && (d->effects == 0 || was_calm(t)))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client called %u times with number %" PRIu64
@@ -77,7 +78,8 @@ static void check_attempts_exhausted(const struct tool_call *t)
 		           t->number);
 }
 
-/* Two runs of the call really sent different elicitations, and a failover was possible. */
+/* Return true if two executions of the call sent different elicitations and a failover was
+ * possible. */
 static bool has_diverged(const struct tool_call *t)
 {
 	const unsigned variants = tools_deed(t->caller->world, t->number)->asked_variants;
@@ -108,14 +110,15 @@ void check_call_ended(const struct tool_call *t, const char *text, bool is_error
 	}
 }
 
-/* A majority of nodes in order was there all the time, if not always the same one. */
+/* Return true if a healthy majority, not necessarily the same one, existed throughout the call. */
 static bool was_served(const struct tool_call *t)
 {
 	return live_electable(t->caller->world) &&
 	       t->caller->world->callers->outage_us + SETTLE_US < t->begun_us;
 }
 
-/* What clients do not notice behind a balancer that checks its nodes: doc/mcp.md. */
+/* Return true if doc/mcp.md guarantees that a node failure is invisible to this call. That requires
+ * a load balancer with health checks. */
 static bool is_kept(const struct tool_call *t)
 {
 	const struct caller *c = t->caller;
@@ -149,7 +152,7 @@ void check_call_waits(const struct tool_call *t)
 	const struct node *n = wire_served_by(&t->wire);
 	const int64_t since_us = w->now_us - SILENT_US;
 
-	/* Its tool waits for an answer that was lost, or is on its way to a node that died. */
+	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
 	if (t->silenced || (!wire_is_free(&t->side) && wire_served_by(&t->side) == NULL))
 		return;
 	if (n != NULL && tool_of(t)->read_only && t->wire.news_us < since_us &&

@@ -10,7 +10,7 @@
 #include "sim/environment/process.h"
 #include "sim/workloads/foreign_node.h"
 
-enum { DAMAGE_MEND_US = 5000000 }; /* a majority's disks have everything again after this */
+enum { DAMAGE_MEND_US = 5000000 }; /* time allowed to replicate lost data to a majority again */
 
 static const struct {
 	const char *word;
@@ -158,7 +158,7 @@ void check_identity(struct node *node, const struct identity *id)
 		           (unsigned long long)w->checks->cluster_id);
 }
 
-/* Majorities are counted over the newest configuration in the log. */
+/* Verify that the node computes quorums from the latest configuration in its log. */
 static void check_config(struct node *node)
 {
 	struct watched *watch = &node->world->checks->watches[node->at];
@@ -166,7 +166,8 @@ static void check_config(struct node *node)
 	const struct disk_mark last = disk_last(&node->disk);
 	uint64_t hash = member_hash(view);
 
-	/* While a leader's snapshot is being written, the log is empty and all is under way. */
+	/* The log is empty while a snapshot from the leader is being installed, so skip the
+	 * comparison. */
 	if (last.config != 0 && node->disk.shadow.n > 0 && hash != last.config)
 		world_fail(node->world, CHECK_CONFIGURATION,
 		           "%s uses another configuration than its log ends with", node->name);
@@ -194,7 +195,8 @@ void check_turn(struct node *node)
 	thing_turn(node);
 }
 
-/* What a heartbeat or a read says of its sender's leader counts towards confirmations. */
+/* Record that a follower acknowledged its leader in a heartbeat or forwarded read. Such
+ * acknowledgments count toward read confirmations. */
 static void note_statement(struct node *from)
 {
 	const struct raft_view *view = core_view(from->core);

@@ -1,8 +1,8 @@
-/* The checkers: what must be true of every world, looked at after every step and over its whole
- * history.
+/* Invariant checkers, which run after every simulation step and over the complete history.
  *
- * They see what nobody in the world sees: all logs, disks, votes and answers. A failure begins
- * with the checker's name. doc/model calls what it proves by the same names. */
+ * Unlike any node, the checkers can see all logs, disks, votes and replies. A failure message
+ * starts with the checker's name. The formal models in doc/model use the same names for their
+ * invariants. */
 #ifndef SIM_CHECKERS_CHECK_H
 #define SIM_CHECKERS_CHECK_H
 
@@ -12,7 +12,8 @@
 
 #include <raft.h>
 
-/* name, word, what fails it (sim --checks, doc/testing.md) */
+/* All checkers, as X(enum suffix, name, failure condition). Printed by sim --checks and listed in
+ * doc/testing.md. */
 #define CHECK_MAP(X)                                                                               \
 	X(ONE_LEADER, "one-leader", "two nodes lead in one term")                                  \
 	X(LOG_MATCHING, "log-matching", "equal index and term, but different logs up to there")    \
@@ -85,7 +86,8 @@
 	X(CALL_SESSION, "call-session",                                                            \
 	  "an MCP session that lives is said to be unknown, or one that was deleted goes on")
 
-/* The runner adds one: "crash" is an assertion, a sanitizer's report, or no end. */
+/* Identifies an invariant checker. The runner also reports "crash" for an assertion failure, a
+ * sanitizer report or a timeout. */
 enum check {
 #define CHECK_ENUM(name, word, text) CHECK_##name,
 	CHECK_MAP(CHECK_ENUM)
@@ -102,52 +104,86 @@ struct op;
 struct thing_seen;
 struct world;
 
+/* Return a checker's name as used in failure messages, such as "one-leader". */
 const char *check_name(enum check check);
 
-/* One line a checker. */
+/* Print the name and failure condition of every checker, one per line. */
 void check_list(FILE *out);
 
+/* Allocate the checker state for a simulation run. Release it with checks_free(). */
 struct checks *checks_new(struct world *w);
+
+/* Free the checker state of a simulation run. k may be NULL. */
 void checks_free(struct checks *k);
 
-/* What happens in the world. */
+/* Reset the checkers' per-process state after a node's process has started. */
 void check_started(struct node *node);
-/* It did not start: true when its release is too old for what is on its disk. */
+/* Check a node's failure to start. Returns true if the cause is that its release is too old for the
+ * state on its disk. */
 bool check_refused_start(struct node *node);
-/* lost: it was a member, and had something that others count on. */
+/* Notify the checkers that a node's disk was wiped. data_lost is true if the node was a member and
+ * held data that other members rely on. */
 void check_wiped(struct node *node, bool lost);
+
+/* Notify the checkers that data on a node's disk was corrupted. */
 void check_rotten(struct node *node);
+
+/* Run all per-node invariant checks after one iteration of the node's event loop. */
 void check_turn(struct node *node);
+
+/* Inspect a message sent to a peer, to track votes, promises and leader acknowledgments. */
 void check_sent(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
+
+/* Verify a node's identity: its boot counter must not decrease, and all nodes must have the same
+ * cluster ID. */
 void check_identity(struct node *node, const struct identity *id);
+
+/* Pass an event emitted by a node's replica core to the checkers. */
 void check_event(struct node *node, const struct core_event *ev);
+
+/* Verify the Log Matching property for an entry that a node appended at index. */
 void check_appended(struct node *node, raft_index index, const struct disk_mark *mark);
+
+/* Record a node's persisted vote and verify that it is the node's only vote in that term. */
 void check_voted(struct node *node, raft_term term, raft_id vote);
+
+/* Run the periodic liveness and expiry checks. Called every SIM_NET_TICK_US. */
 void check_time(struct world *w);
-/* A reader was told that this operation appended that event to a stream of a thing. */
+/* Verify an event delivered to a stream reader. The reader saw that operation op appended the event
+ * to the given stream of the workload object identified by number. */
 void check_followed(struct world *w, uint64_t number, uint32_t stream, uint64_t event, uint64_t op);
-/* A fault begins: it may be over before the next look. */
+/* Recompute the healthy majority when a fault begins, because the fault may end before the next
+ * periodic check. */
 void check_faulted(struct world *w);
-/* This node had a fault that is over at once. */
+/* Record an instantaneous fault on a node. If the node is in the healthy majority, this restarts
+ * that majority's fault-free period. */
 void check_disturbed(struct node *node);
 
-/* A client asks; its operation's answer leaves a node; the client knows the outcome. */
+/* Record the invocation of a client operation, for the linearizability and object checkers. */
 void check_invoked(struct world *w, const struct op *op);
+
+/* Verify the reply to a client's read or write at the moment the node sends it. */
 void check_reply(struct node *node, const struct op *answer);
-/* The same of a thing; seen: what was read of it. */
+/* Verify the reply to an operation on a workload object at the moment the node sends it. seen is
+ * the object state that was read. */
 void check_thing_reply(struct node *node, const struct op *answer, const struct thing_seen *seen);
+
+/* Record and verify the outcome of an operation when its client learns it. */
 void check_op(struct world *w, const struct op *op);
 
+/* Run the end-of-run checks: all members have served clients, replicas agree, and the client
+ * history is linearizable. */
 void check_end(struct world *w);
 
-/* What clients asked and were told, as JSON lines. */
+/* Write the history of client operations to out as JSON lines. Errors are printed to stderr. */
 void check_save(struct world *w, FILE *out);
 
-/* Newest log index that any client has been shown. */
+/* Return the highest log index that any client has observed. */
 uint64_t check_floor(const struct world *w);
-/* When a disk last lost something. */
+/* Return the virtual time of the most recent data loss on any node's disk. */
 int64_t check_damaged_us(const struct world *w);
-/* The committed log up to an index; zeros: unknown. */
+/* Store the fingerprint of the committed log up to index in *ret. It is all zeros if the entry is
+ * not known to be committed. */
 void check_committed(const struct node *node, raft_index index, struct disk_mark *ret);
 
 #endif

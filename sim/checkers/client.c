@@ -1,9 +1,9 @@
-/* Checkers of what clients are told.
+/* Checks the replies that store clients receive.
  *
- * Every answer names its place in the log: a write where it took effect, a read up to where the
- * store had been applied. Linearizable means, then: an answer's place is not older than what
- * anybody had been shown when the question was asked, and what a read shows is the newest write
- * up to its place. The first says that no answer is stale; the second that the store is right. */
+ * Every reply carries a log index: where a write took effect, or the applied index at a read.
+ * Linearizability then reduces to two conditions. First, the index is not older than any that a
+ * client had observed when the request was issued, so no reply is stale. Second, a read returns the
+ * latest write up to its index, so the store is correct. */
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
@@ -33,7 +33,8 @@ static bool took_effect(const struct op *op)
 	return op->outcome == OUTCOME_OK && op->result == RESULT_OK;
 }
 
-/* The put whose value was read, and where it took effect. */
+/* Verify the put whose value a read returned: it must exist, must not have been rejected, and must
+ * have taken effect at only one index. Returns false on a violation. */
 static bool check_writer(struct world *w, const struct op *op, const struct op *put)
 {
 	uint64_t *revision;
@@ -69,8 +70,9 @@ static void tell_lost(struct world *w, const struct op *op, uint64_t lost)
 	           op->id, op->index, lost);
 }
 
-/* No write that was acknowledged lies between what was read and the read. The oldest changes of
- * a session have all ended; of them only the newest place is of interest, and kept. */
+/* Verify that no acknowledged write lies between the write that a read returned and the read's
+ * index. To shorten the scan, the session's oldest writes, which have all completed, are summarized
+ * by their highest revision. */
 static void check_present(struct world *w, const struct op *op)
 {
 	struct ended *ended = &w->checks->ended[op->session];
@@ -97,7 +99,8 @@ static void check_present(struct world *w, const struct op *op)
 		ended->revision = run.revision;
 }
 
-/* Nor does one that made what is absent, unless some delete explains it. */
+/* Verify a read that found no session: no acknowledged write may precede it, unless a delete
+ * explains the absence. */
 static void check_absent(struct world *w, const struct op *op)
 {
 	uint64_t id = clients_newest_change(w, op->session);
@@ -131,7 +134,8 @@ void check_op(struct world *w, const struct op *op)
 
 	judge_answer(w, op);
 	thing_outcome(w, op);
-	/* Who asked again had asked a node that was removed meanwhile. */
+	/* Retried operations are exempt: their first attempt went to a node that has since been
+	 * removed. */
 	if (w->settled_us > 0 && op->invoked_us >= w->settled_us && op->outcome != OUTCOME_OK &&
 	    op->attempts == 1 && member_serves(w, op->node))
 		world_fail(w, CHECK_HEALS, "operation %" PRIu64 " at %s failed after healing",

@@ -1,9 +1,9 @@
-/* Checkers of times to live.
+/* Checks TTL expiry.
  *
- * What was used is not ended before its time is over, counted from the last use: neither by the
- * stamps in the log nor by the world's own time, whatever clocks say. What nobody uses is ended
- * soon, by both, and a use that a reader was shown is written down soon, as long as nothing
- * disturbs. */
+ * An object must not expire until its TTL has elapsed since its last use, measured both by log
+ * timestamps and by virtual time, independently of the nodes' clocks. In the absence of faults, an
+ * unused object must expire promptly by both measures, and a read must promptly be recorded as a
+ * use. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -13,16 +13,16 @@
 #include "sim/environment/member.h"
 
 enum {
-	EXPIRED_LATE_MS = 2000,   /* after its grace it is gone within this */
-	USE_WRITTEN_US = 2000000, /* a use is written down within this */
-	DRIFT_SHARE = 50,         /* clocks may differ by less than this part */
-	BATCH_HEAD_BYTES = 4,     /* of an entry, before its commands ... */
-	BATCH_COUNT_BYTES = 2,    /* ... of which these count them */
+	EXPIRED_LATE_MS = 2000,   /* maximum expiry delay after the grace period */
+	USE_WRITTEN_US = 2000000, /* deadline for recording a use in the log */
+	DRIFT_SHARE = 50,         /* clock rates may differ by less than 1/50 */
+	BATCH_HEAD_BYTES = 4,     /* size of the header before a log entry's commands */
+	BATCH_COUNT_BYTES = 2,    /* size of the command count within that header */
 };
 
-/* --- The log ------------------------------------------------------------------------- */
+/* --- Log access ------------------------------------------------------------------------------ */
 
-/* The committed entry at an index, from any disk; NULL: no disk has it any more. */
+/* Return the committed entry at index from any node's disk, or NULL if no disk still has it. */
 static const struct disk_entry *entry_at(struct world *w, uint64_t index)
 {
 	uint64_t chain = check_place(w, index)->committed.chain;
@@ -63,7 +63,8 @@ static bool commands_next(struct commands *commands, struct command *ret)
 	       command_decode(bytes, len, ret, &fault) == ST_OK;
 }
 
-/* What an expire says of this id: when it was last used, as its proposer saw it. */
+/* Return true if cmd is an expire command that lists id. *ret_active_ms then holds the time of last
+ * use as seen by the proposer. */
 static bool names(const struct command *cmd, const struct session_id *id, int64_t *ret_active_ms)
 {
 	struct cursor list = cmd->list;
@@ -84,9 +85,10 @@ static bool names(const struct command *cmd, const struct session_id *id, int64_
 	return false;
 }
 
-/* --- Uses ---------------------------------------------------------------------------- */
+/* --- Last-use tracking ----------------------------------------------------------------------- */
 
-/* The stamp of an operation's command in the entry where it took effect. */
+/* Get the timestamp of an operation's command from the log entry where it took effect. Returns
+ * false if it is not found. */
 static bool stamp_of(struct world *w, const struct op *op, int64_t *ret)
 {
 	const struct disk_entry *e = entry_at(w, op->revision);
@@ -137,15 +139,15 @@ void expiry_written(struct world *w, const struct op *op)
 		t->alive_us = op->invoked_us;
 }
 
-/* --- Ends ---------------------------------------------------------------------------- */
+/* --- Expiry ---------------------------------------------------------------------------------- */
 
-/* What the log says about an end. */
+/* Result of scanning a range of the log for commands that expire one object. */
 struct ending {
-	bool named;         /* an expire names it: the newest one ... */
-	int64_t expired_ms; /* ... with this stamp ... */
-	int64_t active_ms;  /* ... and this last use */
-	bool due;           /* one of them may end it: a new leader names again what is gone */
-	bool whole;         /* all entries were there */
+	bool named;         /* an expire command lists the object */
+	int64_t expired_ms; /* timestamp of the latest such command */
+	int64_t active_ms;  /* time of last use according to that command */
+	bool due;           /* at least one command is valid (a new leader may repeat an expiry) */
+	bool whole;         /* all entries in the range were available */
 };
 
 static void read_entry(const struct disk_entry *e, const struct thing *thing, int64_t used_ms,
@@ -162,7 +164,7 @@ static void read_entry(const struct disk_entry *e, const struct thing *thing, in
 		if (!names(&cmd, &thing->id, &active_ms))
 			continue;
 		if (ret->named && active_ms > ret->active_ms)
-			ret->due = false; /* it was used since: the one before ended nothing */
+			ret->due = false; /* used since, so the earlier expire had no effect */
 		ret->named = true;
 		ret->expired_ms = cmd.head.now_ms;
 		ret->active_ms = active_ms;
@@ -171,7 +173,7 @@ static void read_entry(const struct disk_entry *e, const struct thing *thing, in
 	}
 }
 
-/* By the world's time, less what clocks may drift. */
+/* Verify that an expired object lasted its full TTL in virtual time, allowing for clock drift. */
 static void check_lived(struct world *w, uint64_t number)
 {
 	const int64_t ttl_us = (int64_t)things_at(w, number)->ttl_ms * 1000;
@@ -210,9 +212,9 @@ void expiry_gone(struct world *w, uint64_t number, uint64_t before, uint64_t ind
 		check_lived(w, number);
 }
 
-/* --- Without disturbance ------------------------------------------------------------- */
+/* --- Liveness in the absence of faults ------------------------------------------------------- */
 
-/* The log's time, as this leader read it last. */
+/* Return the leader's most recent reading of the log clock, in milliseconds. */
 static int64_t log_ms(const struct node *leader)
 {
 	return leader->core->log_clock.time_us / 1000;
@@ -247,7 +249,8 @@ static void check_use(struct node *leader, uint64_t number, const struct thing_s
 	           w->nodes[u.node].name, seen->present ? "nobody noted that" : "ended");
 }
 
-/* By the world's time, since it was used last or all was well again. */
+/* Return true if an object should have expired by now in virtual time, counting from its last use
+ * or the cluster's recovery, whichever is later. */
 static bool is_overdue(struct world *w, uint64_t number, int64_t ttl_ms)
 {
 	const int64_t active_us = thing_watch(w, number)->active_us;

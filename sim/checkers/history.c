@@ -19,7 +19,8 @@ static const struct {
     [OP_SHOW] = {true, HISTORY_READ},     [OP_DROP] = {true, HISTORY_DELETE},
 };
 
-/* What ends by itself is no register. */
+/* Return true if an operation belongs in the history. Objects with a TTL expire on their own, so
+ * they cannot be modeled as registers. */
 static bool judged(struct world *w, const struct op *op)
 {
 	const struct thing *t = things_at(w, op->thing);

@@ -1,4 +1,4 @@
-/* What the checkers know; shared by check*.c only. */
+/* State and hooks shared by the invariant checkers. Private to sim/checkers. */
 #ifndef SIM_CHECKERS_INTERNAL_H
 #define SIM_CHECKERS_INTERNAL_H
 
@@ -9,199 +9,253 @@
 
 enum { VOTES_MAX = 1 << 14, STATEMENTS = 4 };
 
-/* One snapshot of so many is put together again. */
+/* One out of this many snapshots is reassembled to verify its content. */
 enum { CONTENT_EVERY = 16 };
 
-/* The entries that ever stood at one index, by term. */
+/* All entries that any node has held at one Raft log index, one per term. */
 struct place {
 	unsigned n;
 	struct disk_mark marks[SIM_TERMS_PER_INDEX];
-	struct disk_mark committed; /* chain 0: not committed */
-	raft_term seen_term;        /* of the node that was first seen to know the commit */
-	uint64_t digest;            /* of the store behind this entry; 0: not seen */
+	struct disk_mark committed; /* the committed entry, or all zeros if none */
+	raft_term seen_term;        /* term of the first node seen to know of the commit */
+	uint64_t digest;            /* store digest after this entry, or 0 if not yet seen */
 };
 
-/* "I follow this leader in this term", as a node last said it. */
+/* A follower's most recent acknowledgment of a given leader and term. */
 struct statement {
-	uint64_t voter; /* whose word: an incarnation */
+	uint64_t voter; /* Raft ID of the follower's incarnation */
 	uint64_t term;
 	uint64_t leader_id;
 	int64_t said_us;
 };
 
-/* A promise to a leader, as a heartbeat last gave it. */
+/* A follower's promise to its leader not to vote for another candidate, as last sent in a
+ * heartbeat. */
 struct promise {
-	uint64_t voter; /* whose: an incarnation */
+	uint64_t voter; /* Raft ID of the follower's incarnation */
 	uint64_t leader_id;
 	uint64_t term;
-	int64_t until_us; /* by the voter's clock */
+	int64_t until_us; /* expiry on the voter's clock */
 };
 
-/* One session, over all answers and all nodes' states. */
+/* Checker state for one session, collected from all replies and all replicas. */
 struct session_watch {
-	uint64_t epoch_index; /* newest entry at which its epoch was seen ... */
-	uint64_t epoch;       /* ... the greatest of those seen there ... */
-	bool epoch_final;     /* ... and it was the one after the whole entry */
-	uint64_t index;       /* newest state that it was seen in ... */
-	int64_t created_ms;   /* ... and which life of it that was */
+	uint64_t epoch_index; /* highest log index at which its epoch was observed */
+	uint64_t epoch;       /* highest epoch observed at epoch_index */
+	bool epoch_final;     /* epoch was observed after the whole entry was applied */
+	uint64_t index;       /* highest applied index at which it was observed */
+	int64_t created_ms;   /* creation time seen at index; distinguishes re-creations */
 };
 
-/* The oldest changes of one session: all have ended. */
+/* Summary of a session's oldest writes, all of which have completed. */
 struct ended {
-	uint64_t id;       /* newest of them */
-	uint64_t revision; /* newest place where one took effect */
+	uint64_t id;       /* operation ID of the latest of these writes */
+	uint64_t revision; /* highest log index at which one of them took effect */
 };
 
-/* One vote. */
+/* A vote cast in a Raft election. voter and candidate are Raft IDs. */
 struct vote {
 	uint64_t voter;
 	uint64_t term;
 	uint64_t candidate;
 };
 
-/* Members of a configuration: all of them, or the voters. */
+/* The Raft IDs of a configuration's members, or of its voters only. */
 struct incarnations {
 	uint64_t ids[MEMBERS_MAX];
 	size_t n;
 };
 
-/* What is remembered of one node. */
+/* Checker state for one simulated node. */
 struct watched {
-	uint64_t led_term; /* newest term in which it was seen leading ... */
-	int64_t led_us;    /* ... since then */
-	raft_index commit; /* committed entries up to here were looked at */
+	uint64_t led_term; /* latest term in which the node was leader */
+	int64_t led_us;    /* when it was first seen as leader in led_term */
+	raft_index commit; /* highest committed index checked so far */
 	struct statement said[STATEMENTS];
-	int64_t config_us; /* its configuration last changed */
+	int64_t config_us; /* time of the last configuration change */
 	uint64_t config_hash;
-	struct incarnations voters; /* of it ... */
-	struct incarnations before; /* ... and of the one before */
-	uint64_t told_term;         /* newest in which it told of its vote */
-	uint64_t released_term;     /* gave this term's lease up by plan */
-	int64_t serve_us;           /* a turn last saw that it may serve ... */
-	uint64_t serve_term;        /* ... in this term */
-	int64_t serve_end_us;       /* a turn first saw that this is over; 0: none has */
-	struct promise promise;     /* its newest */
-	bool served;                /* since its process started */
-	bool shutdown_told;         /* in this countdown */
-	bool stopped;               /* it stopped itself, and nothing has explained that */
-	int64_t countdown_from_us;  /* by its clock its countdown began no sooner ... */
-	int64_t countdown_to_us;    /* ... and no later */
-	uint64_t seen_index;        /* its state was looked at there ... */
-	size_t registers;           /* ... and had so many of them */
-	uint32_t version;           /* of its state, as last told */
-	int64_t newer_us;      /* a leader with a newer state has been known since then; 0: none */
-	uint64_t digest_index; /* its digest was compared there ... */
-	unsigned unchanged;    /* ... so many turns ago, counted on */
-	int64_t disturbed_us;  /* something of it was last out of order */
-	int64_t ok_us;         /* a client was last served by it */
+	struct incarnations voters; /* voters of the current configuration */
+	struct incarnations before; /* voters of the previous configuration */
+	uint64_t told_term;         /* latest term for which it reported a vote */
+	uint64_t released_term;     /* term whose lease it released deliberately */
+	int64_t serve_us;           /* last time it was seen to be allowed to serve */
+	uint64_t serve_term;        /* its term at serve_us */
+	int64_t serve_end_us;       /* when it was first seen to stop serving, or 0 */
+	struct promise promise;     /* the latest promise it sent */
+	bool served;                /* it has served since its process started */
+	bool shutdown_told;         /* shutdown was reported for the current countdown */
+	bool stopped;               /* it shut itself down, with no valid cause found yet */
+	int64_t countdown_from_us;  /* earliest possible countdown start, on its clock */
+	int64_t countdown_to_us;    /* latest possible countdown start, on its clock */
+	uint64_t seen_index;        /* applied index at which its store was last checked */
+	size_t registers;           /* number of register sessions at seen_index */
+	uint32_t version;           /* last reported state version */
+	int64_t newer_us;      /* when it first saw a leader with a newer state version, or 0 */
+	uint64_t digest_index; /* index of the last digest comparison */
+	unsigned unchanged;    /* loop iterations in which digest_index did not advance */
+	int64_t disturbed_us;  /* last time a fault affected it */
+	int64_t ok_us;         /* last time it served a client successfully */
 	uint64_t boot;
 	uint64_t raft_id;
-	uint64_t ops_ok;      /* since healing was complete */
-	raft_index snapshot;  /* on its disk at the last look */
-	bool taking;          /* a snapshot of its state ... */
-	int64_t taking_us;    /* ... since then */
-	uint64_t fetching;    /* generation of a fetch under way; 0: none */
-	uint64_t fetch_index; /* the entry whose state it fetches */
-	int64_t fetching_us;  /* since then */
+	uint64_t ops_ok;      /* successful operations since the cluster recovered */
+	raft_index snapshot;  /* index of its on-disk snapshot at the last check */
+	bool taking;          /* it is taking a snapshot */
+	int64_t taking_us;    /* when that snapshot was started */
+	uint64_t fetching;    /* generation of the active snapshot fetch, or 0 */
+	uint64_t fetch_index; /* log index of the snapshot being fetched */
+	int64_t fetching_us;  /* when the fetch was started */
 };
 
+/* State of all invariant checkers for one simulation run. */
 struct checks {
-	struct place *places; /* owned; by index */
+	struct place *places; /* owned; indexed by log index */
 	raft_index n_places;
-	raft_index committed; /* newest committed entry seen */
-	uint64_t *leaders;    /* owned; raft id by term; 0: none seen */
-	uint64_t *handed;     /* owned; by term: whom its leader announced to hand over to */
-	uint64_t *reigns; /* owned; by term: the process that led, node and life; 0: none seen */
-	uint64_t newest_term; /* of a leader */
+	raft_index committed; /* highest committed index observed */
+	uint64_t *leaders;    /* owned; leader's Raft ID by term, or 0 if none */
+	uint64_t *handed;     /* owned; announced leadership transfer target by term */
+	uint64_t *reigns; /* owned; leader's node_process_id() by term, or 0 if none */
+	uint64_t newest_term; /* highest term that has had a leader */
 	struct vote *votes;   /* owned; hash table */
 	struct watched watches[SIM_NODES_MAX];
-	uint64_t floor;      /* newest log index that a client has seen */
-	uint64_t cluster_id; /* the one cluster */
-	int64_t damaged_us;  /* a disk last lost something */
-	int64_t serving_us;  /* some node was last seen not to serve */
-	uint64_t electorate; /* hash of the configuration in force */
+	uint64_t floor;      /* highest log index that a client has observed */
+	uint64_t cluster_id; /* the ID that all nodes must share */
+	int64_t damaged_us;  /* last time any disk lost data */
+	int64_t serving_us;  /* last time any node was seen not serving */
+	uint64_t electorate; /* hash of the current configuration */
 	uint64_t
-	    config_commit; /* newest entry at which a configuration was known to be committed ... */
-	struct incarnations config; /* ... and its members */
-	struct incarnations led;    /* those that the newest leader last knew */
-	unsigned clique;            /* mask of a majority that nothing disturbs ... */
-	int64_t clique_us;          /* ... since then */
+	    config_commit; /* highest index at which a configuration was known to be committed */
+	struct incarnations config; /* members at config_commit */
+	struct incarnations led;    /* members last known to the latest leader */
+	unsigned clique;            /* bitmask of a fault-free, connected majority */
+	int64_t clique_us;          /* start of that majority's fault-free period */
 	struct ended ended[SIM_SESSIONS];
-	uint64_t revisions[SIM_OPS_MAX]; /* where each write took effect; 0: unknown */
+	uint64_t revisions[SIM_OPS_MAX]; /* log index of each write, or 0 if unknown */
 	struct session_watch sessions[SIM_SESSIONS];
-	struct history history;     /* owned: what clients asked and were told */
-	struct thing_watch *things; /* owned: by number, from 1 */
-	uint64_t things_first;      /* all before this are gone */
-	uint64_t things_index;      /* newest state in which they were looked at */
-	int64_t things_us;          /* when they are looked at next without disturbance */
+	struct history history;     /* owned; client invocations and outcomes */
+	struct thing_watch *things; /* owned; by object number, starting at 1 */
+	uint64_t things_first;      /* objects with lower numbers no longer exist */
+	uint64_t things_index;      /* highest applied index at which objects were checked */
+	int64_t things_us;          /* time of the next periodic object check */
 };
 
-/* A process among all that ever ran. */
+/* Return a nonzero ID for a node's current process, unique across all nodes and restarts in the
+ * run. */
 static inline uint64_t reign_of(const struct node *node)
 {
 	return node->life << 8 | (node->at + 1);
 }
 
+/* Return the checkers' record for a log index, growing the table if necessary. A later call may
+ * invalidate the pointer. */
 struct place *check_place(struct world *w, raft_index index);
 
-/* A disk lost something so lately that its entries may not have been made up for. */
+/* Return true if a disk lost data so recently that its entries may not have been replicated again
+ * yet. */
 bool check_disks_damaged(const struct world *w);
 
-/* vote.c */
+/* Inspect an outgoing Raft message. A vote that it grants must be on disk and must not break a
+ * promise to a leader. */
 void vote_sent(struct node *from, const struct node *to, const uint8_t *bytes, size_t len);
+
+/* Inspect an outgoing cluster message and record the sender's promise to its leader, if it contains
+ * one. */
 void promise_sent(struct node *from, const uint8_t *bytes, size_t len);
-/* It takes the leader of this term for dead. */
+/* Verify that the leader of term has really exited, now that node has declared it dead. */
 void death_believed(struct node *node, uint64_t term);
-/* It tells its story that it votes. */
+/* Verify that a node reports its vote in a term only once, even across restarts. */
 void vote_told(struct node *node, uint64_t term);
-/* Whom this voter voted for; 0: nobody. */
+/* Return the Raft ID of the candidate that voter voted for in term, or 0 if it did not vote. */
 uint64_t vote_given(struct checks *k, uint64_t voter, uint64_t term);
-/* release.c */
+/* Verify after a loop iteration that a node's release supports its state version. */
 void release_turn(struct node *node);
+
+/* Verify that a node that encounters an unsupported state version stops with CORE_REFUSED and
+ * reports both versions. */
 void release_refused(struct node *node, const struct core_event *ev);
-/* member.c */
+/* Record the latest committed configuration and the latest leader's configuration after a node's
+ * loop iteration. */
 void member_turn(struct node *node);
+
+/* Verify that a node that stops because it was removed is really no longer a member. */
 void member_stopped(struct node *node);
+
+/* Verify that a majority of voters persisted a vote for an election's winner. */
 void member_won(struct node *winner);
+
+/* Verify at the end of the run that no membership change is pending and that removed nodes have
+ * stopped. */
 void member_end(struct world *w);
-/* snapshotter.c */
+/* Reset the tracking of snapshots and fetches when a node's process starts. */
 void snapshotter_started(struct node *node);
+
+/* Track and verify a node's snapshots and fetches after a loop iteration. */
 void snapshotter_turn(struct node *node);
+
+/* Verify at the end of the run that no snapshot or fetch is stuck. */
 void snapshotter_end(struct world *w);
-/* lease.c */
+/* Track whether a node is allowed to serve after a loop iteration, for the lease checks. */
 void lease_turn(struct node *node);
+
+/* Verify that no earlier leader's lease is still valid when a node wins an election. */
 void lease_won(struct node *winner);
-/* shutdown.c */
+/* Reset the tracking of the minority shutdown countdown when a node's process starts. */
 void shutdown_started(struct node *node);
+
+/* Update the minority shutdown checker after a node's loop iteration. */
 void shutdown_turn(struct node *node);
+
+/* Run the periodic checks of all nodes' minority shutdown countdowns. */
 void shutdown_time(struct world *w);
-/* session.c */
+/* Verify the session invariants for the reply to a successful write. */
 void session_written(struct node *node, const struct op *op);
+
+/* Verify the session invariants for the reply to a read. */
 void session_read(struct node *node, const struct op *op);
+
+/* Verify the sessions in a node's store, if it has applied entries since the last check. */
 void session_turn(struct node *node);
+
+/* Verify that backing up and restoring a node's store reproduces its state. */
 void session_end(struct node *node);
-/* So many sessions with a time to live are in its state, beside the registers. */
+/* Verify that a node's store holds only sessions that clients created. others is the number
+ * expected in addition to the register sessions. */
 void session_count(struct node *node, size_t others);
-/* objects.c */
+/* Record the invocation of an operation on a workload object. */
 void thing_invoked(struct world *w, const struct op *op);
+
+/* Record the outcome of an operation on a workload object. */
 void thing_outcome(struct world *w, const struct op *op);
+
+/* Verify the workload objects in a node's store after a loop iteration. */
 void thing_turn(struct node *node);
+
+/* Run the periodic expiry checks of workload objects on the leader. Does nothing until all faults
+ * have healed. */
 void thing_time(struct world *w);
-/* history.c */
+/* Add an operation's outcome to the history used for linearizability checking. */
 void judge_answer(struct world *w, const struct op *op);
+
+/* Check the client history for linearizability and fail the run on a violation. A search that
+ * exceeds SIM_LIN_STEPS is counted as undecided. */
 void judge_history(struct world *w);
-/* log.c */
+/* Verify the Raft safety properties of a node's log and store after a loop iteration. */
 void log_turn(struct node *node);
-/* How many of them have the log up to index, which has this chain, on disk. */
+/* Return how many members of v have the log up to index on disk. chain is the expected hash of that
+ * log prefix. */
 unsigned check_holders(struct world *w, const struct incarnations *v, raft_index index,
                        uint64_t chain);
+
+/* Return the Raft IDs of the voters in a node's current configuration. */
 struct incarnations check_voters(const struct raft_view *view);
-/* liveness.c */
-/* Nodes in order that reach each other, and may vote, are a majority: should their leader die, they
- * have another one at once. */
+/* Return true if the healthy, mutually reachable nodes that may vote form a majority, so that they
+ * could replace a failed leader immediately. */
 bool live_electable(struct world *w);
+
+/* Run the periodic liveness checks: availability, shutdown countdowns, hung leaders and recovery
+ * after healing. */
 void live_time(struct world *w);
-/* Before it is the newest leader. */
+/* Verify that an election did not depose the leader of a fault-free majority, except by leadership
+ * transfer. Call before recording winner as the latest leader. */
 void live_won(struct node *winner);
 
 #endif

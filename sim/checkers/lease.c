@@ -1,15 +1,16 @@
-/* Checkers of time: the lease inequality and the fence margin.
+/* Checkers for lease safety and the fence margin.
  *
- * Nobody wins an election while an older leader's lease runs by that leader's clock, nor while
- * a follower of it still relies on it. The fence margin of a take-over is the time from the end
- * of the old side's service to the new leader's election, by the world's clock. */
+ * No node may win an election while an earlier leader's lease is valid on that leader's clock, or
+ * while one of its followers still relies on the lease. The fence margin of a failover is the
+ * simulation time between the moment the old leader's side stops serving and the new leader's
+ * election. */
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 
-/* Its verdict, by its own clock, at this very moment. */
+/* Return true if the node, going by its own clock, considers itself allowed to serve right now. */
 static bool may_serve(const struct node *node)
 {
 	return node->state != PROCESS_DOWN && node->core != NULL && core_may_serve(node->core);
@@ -40,8 +41,8 @@ static bool clocks_trusted(const struct world *w)
 	return true;
 }
 
-/* The leader before this one, when it lives and does not know that its time is over; NULL when it
- * does, or when it gave its lease up by plan. */
+/* Return the previous leader if it is still running and unaware that it has been deposed. Returns
+ * NULL otherwise, or if it released its lease in a leadership transfer. */
 static const struct node *replaced(const struct node *winner)
 {
 	const struct world *w = winner->world;
@@ -58,8 +59,8 @@ static const struct node *replaced(const struct node *winner)
 	return NULL;
 }
 
-/* When this node's service in its term ended: seen in a turn, or, when no turn has come since,
- * as its own clock says. */
+/* Return the time at which the node stopped serving in its term. If no loop iteration has observed
+ * that yet, the time is derived from the node's lease expiry. */
 static int64_t service_end_us(const struct node *node)
 {
 	const struct watched *watch = &node->world->checks->watches[node->at];
@@ -75,7 +76,8 @@ static int64_t service_end_us(const struct node *node)
 	return watch->serve_us;
 }
 
-/* The old side: who has served in the old leader's term and knows of no newer one. */
+/* Return the time since the old leader's side stopped serving, or -1 if it never served. That side
+ * consists of the nodes that served in term and know of no later term. */
 static int64_t fence_margin_us(const struct node *winner, uint64_t term)
 {
 	const struct world *w = winner->world;
@@ -100,7 +102,7 @@ static void measure(struct world *w, const struct node *winner, const struct nod
 	int64_t at = margin_us / SIM_MARGIN_US;
 
 	if (margin_us < 0)
-		return; /* nobody has served in that term */
+		return; /* no node served in that term */
 	w->stats.takeovers++;
 	w->stats.margins[at < SIM_MARGINS ? at : SIM_MARGINS - 1]++;
 	if (margin_us < w->stats.margin_min_us)
@@ -109,8 +111,8 @@ static void measure(struct world *w, const struct node *winner, const struct nod
 	           old->name, margin_us / 1000);
 }
 
-/* A leader serves by its lease; who follows the leader before this one relies on the same, as
- * long as that one did not step down for a newer term and so gave it up. */
+/* Return true if the node's right to serve depends on a lease. That holds for any leader, and for
+ * the followers of the previous leader until it steps down and thereby releases its lease. */
 static bool relies(const struct node *node, const struct node *old)
 {
 	const struct raft_view *view = core_view(node->core);
@@ -119,7 +121,8 @@ static bool relies(const struct node *node, const struct node *old)
 	       (old != NULL && view->term == core_view(old->core)->term);
 }
 
-/* Nobody wins while an older leader's lease runs, unless a clock breaks its bound. */
+/* Check that no lease from an earlier term is still valid when a node wins an election. Skipped if
+ * a clock has exceeded its drift bound. */
 void lease_won(struct node *winner)
 {
 	struct world *w = winner->world;

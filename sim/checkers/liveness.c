@@ -1,4 +1,5 @@
-/* Checkers of progress: an undisturbed majority serves; after healing everything does. */
+/* Liveness checkers: a fault-free majority must serve clients, and every member must serve once all
+ * faults have healed. */
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
@@ -7,9 +8,10 @@
 #include "sim/environment/process.h"
 #include "sim/workloads/operator.h"
 
-enum { SERVED_US = 5000000 }; /* within this some client is served by it */
+enum { SERVED_US = 5000000 }; /* a healthy majority must serve a client within this time */
 
-/* Strangers at its port are no excuse. */
+/* Return true if the node is running and free of faults. A connection flood does not count as a
+ * fault, because the node must withstand it. */
 static bool in_order(const struct node *node)
 {
 	return node->state == PROCESS_UP && !node->paused && node->busy_us == 0 &&
@@ -35,7 +37,8 @@ static unsigned count(unsigned mask)
 	return (unsigned)__builtin_popcount(mask);
 }
 
-/* A majority of nodes in order that reach each other undisturbed; 0: there is none. */
+/* Return the bitmask of the largest quorum of healthy voters with fault-free links between all of
+ * them, or 0 if there is none. */
 static unsigned find_clique(const struct world *w, const struct electorate *e, unsigned sound)
 {
 	unsigned best = 0;
@@ -73,7 +76,8 @@ static void follow_clique(struct world *w)
 	k->clique_us = w->now_us;
 }
 
-/* A restarted node does not vote for a while, by its own clock. */
+/* Return true once the node is past the period after a restart in which it does not vote, allowing
+ * for clock drift. */
 static bool may_vote(const struct node *n)
 {
 	return n->world->now_us - n->start_us > (int64_t)n->config.election_max_ms * 1100;
@@ -148,7 +152,7 @@ static void check_all_serve(struct world *w)
 		w->settled_us = w->now_us;
 }
 
-/* Members that nothing disturbs keep their leader, unless he hands over. */
+/* Check that a healthy, stable majority changes its leader only through a leadership transfer. */
 void live_won(struct node *winner)
 {
 	struct world *w = winner->world;
@@ -182,7 +186,7 @@ void check_disturbed(struct node *node)
 		w->checks->clique_us = w->now_us;
 }
 
-/* A leader whose disk hangs hands over to those who are in order. */
+/* Check that a leader with a hung disk transfers leadership to the healthy majority. */
 static void check_hung(struct world *w)
 {
 	const struct checks *k = w->checks;
@@ -208,7 +212,8 @@ void live_time(struct world *w)
 		check_all_serve(w);
 }
 
-/* At the end everybody has served clients and holds the same, and all that was told fits. */
+/* Run the final checks: every member has served clients and caught up, and the history of client
+ * operations is consistent. */
 void check_end(struct world *w)
 {
 	struct electorate e;

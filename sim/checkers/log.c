@@ -1,11 +1,12 @@
-/* Checkers of the replicated log and of what is made of it. */
+/* Checkers for the Raft safety properties of the replicated log and the state machine. */
 #include <assert.h>
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
 #include "sim/workloads/foreign_node.h"
 
-/* A state without a new entry is compared so seldom. */
+/* While no new entry is applied, the store digest is compared only once in this many loop
+ * iterations. */
 enum { UNCHANGED_TURNS = 16 };
 
 void check_appended(struct node *node, raft_index index, const struct disk_mark *mark)
@@ -61,8 +62,9 @@ unsigned check_holders(struct world *w, const struct incarnations *v, raft_index
 	return holders;
 }
 
-/* What a leader calls committed is on the disks of a majority of its voters. In a turn in which
- * it began a change of them, these are the voters before or after that. */
+/* Check that an entry the leader has committed is on disk on a majority of its voters. If the
+ * configuration changed in this loop iteration, a majority of either the old or the new voters
+ * suffices. */
 static void check_durable(struct node *leader, raft_index index, uint64_t chain)
 {
 	struct world *w = leader->world;
@@ -125,7 +127,8 @@ static void check_commits(struct node *node)
 	}
 }
 
-/* The newest entry whose commit was known in an older term must be in a new leader's log. */
+/* Check Leader Completeness: a new leader's log must contain the last entry known to be committed
+ * in an earlier term. */
 static void check_complete(struct node *leader, raft_term term)
 {
 	struct world *w = leader->world;
@@ -174,7 +177,8 @@ static void check_leader(struct node *node)
 		k->newest_term = view->term;
 }
 
-/* Equal state at equal index; between two entries nothing may change it. */
+/* Check State Machine Safety: all nodes have the same store digest at the same index, and the
+ * digest does not change between entries. */
 static void check_digest(struct node *node)
 {
 	const struct store *store = core_store(node->core);

@@ -1,5 +1,5 @@
-/* Checkers of membership: nobody stops as removed who is a member, whoever wins was elected by
- * voters of its configuration, and every change of the members ends. */
+/* Membership checkers: no current member shuts down as removed, every leader is elected by the
+ * voters of its configuration, and every membership change terminates. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -16,8 +16,9 @@ static struct incarnations members_of(const struct raft_view *view)
 	return all;
 }
 
-/* The newest configuration that anybody knew to be committed, and that of who led last: a
- * configuration may be committed and followed by the next one within one turn. */
+/* Record the latest configuration known to be committed, and the latest leader's configuration.
+ * Both are needed because a configuration can be committed and superseded within one loop
+ * iteration. */
 void member_turn(struct node *node)
 {
 	struct checks *k = node->world->checks;
@@ -40,7 +41,8 @@ static bool has(const struct incarnations *all, uint64_t id)
 	return false;
 }
 
-/* It stops, as somebody told it that it was removed. */
+/* Check that a node that stops because it was notified of its removal is in fact no longer a
+ * member. */
 void member_stopped(struct node *node)
 {
 	struct world *w = node->world;
@@ -54,8 +56,8 @@ void member_stopped(struct node *node)
 		           k->config_commit);
 }
 
-/* More than half of the voters of its configuration (an only one asks nobody) gave it their votes,
- * on their disks. */
+/* Check that a majority of the voters in the winner's configuration persisted a vote for it. A sole
+ * voter needs no votes. */
 void member_won(struct node *winner)
 {
 	struct world *w = winner->world;
@@ -73,7 +75,8 @@ void member_won(struct node *winner)
 		           winner->name, view->term, votes, view->n_voters);
 }
 
-/* Healed for long: who is no member any more and can hear the leader has stopped. */
+/* At the end of the run, check that no membership change is pending and that every removed node
+ * with a link to the leader has stopped. */
 void member_end(struct world *w)
 {
 	const struct node *leader = member_leader(w);

@@ -11,9 +11,9 @@
 #include "sim/environment/member.h"
 
 enum {
-	UNCHANGED_EVERY = 8, /* what says that it did not change is looked at so seldom */
-	LOOK_US = 500000,    /* what goes on without disturbance is looked at so often */
-	CALM_US = 2000000,   /* a leader has done what was due after so long */
+	UNCHANGED_EVERY = 8, /* recheck an unchanged object once in this many entries */
+	LOOK_US = 500000,    /* interval of the periodic checks after healing */
+	CALM_US = 2000000,   /* time allowed for a leader to finish overdue work */
 };
 
 void thing_fail(struct world *w, enum check check, uint64_t number, const char *fmt, ...)
@@ -53,7 +53,8 @@ void thing_place(struct world *w, uint64_t number, uint64_t op, uint64_t revisio
 
 /* --- Epochs -------------------------------------------------------------------------- */
 
-/* An epoch as of a place in the log; fresh: somebody took it over there. */
+/* Record the object's epoch at a log index and check that epochs never decrease. If claimed is
+ * true, the owner changed at that index, so the epoch must have increased. */
 static void see_epoch(struct world *w, uint64_t number, uint64_t index, uint64_t epoch, bool fresh)
 {
 	struct thing_watch *t = thing_watch(w, number);
@@ -71,7 +72,7 @@ static void see_epoch(struct world *w, uint64_t number, uint64_t index, uint64_t
 	t->epoch = epoch > t->epoch ? epoch : t->epoch;
 }
 
-/* --- Answers ------------------------------------------------------------------------- */
+/* --- Replies --------------------------------------------------------------------------------- */
 
 static void told_made(struct world *w, const struct op *op)
 {
@@ -123,7 +124,8 @@ static void told_written(struct world *w, const struct op *op)
 		expiry_written(w, op);
 }
 
-/* Where it was told to be, somebody must have ended it. */
+/* Check a read that found no object. If its creation was acknowledged, it must have been deleted or
+ * have expired. */
 static void told_absent(struct world *w, const struct op *op)
 {
 	const struct thing_watch *t = thing_watch(w, op->thing);
@@ -160,7 +162,7 @@ void check_thing_reply(struct node *node, const struct op *answer, const struct 
 		told_written(node->world, answer);
 }
 
-/* --- Wishes -------------------------------------------------------------------------- */
+/* --- Invocations ----------------------------------------------------------------------------- */
 
 static bool ends_it(const struct op *op)
 {
@@ -187,7 +189,7 @@ void thing_outcome(struct world *w, const struct op *op)
 		thing_watch(w, op->thing)->ends--;
 }
 
-/* --- States -------------------------------------------------------------------------- */
+/* --- Store states ---------------------------------------------------------------------------- */
 
 /* Check all streams of a session. */
 static void see_session(struct world *w, uint64_t number, const struct store *store, uint64_t index)
@@ -208,7 +210,7 @@ static void see_gone(struct world *w, uint64_t number, uint64_t before, uint64_t
 	struct thing_watch *t = thing_watch(w, number);
 	bool was = t->seen_index != 0 || (t->made != 0 && t->made <= index);
 
-	if (!was) /* not made yet, or never */
+	if (!was) /* not created yet, and may never be */
 		return;
 	t->live = false;
 	t->gone_index = index;
@@ -261,7 +263,7 @@ void thing_turn(struct node *node)
 	session_count(node, n);
 }
 
-/* --- Without disturbance ------------------------------------------------------------- */
+/* --- Periodic checks after healing ----------------------------------------------------------- */
 
 void thing_time(struct world *w)
 {

@@ -1,80 +1,95 @@
-/* What is remembered of the things that clients made; shared by objects.c, stream.c and
- * expiry.c only. */
+/* Checker state for the objects that simulated clients create in the store. Private to objects.c,
+ * stream.c and expiry.c. */
 #ifndef SIM_CHECKERS_OBJECTS_H
 #define SIM_CHECKERS_OBJECTS_H
 
 #include "sim/checkers/internal.h"
 #include "sim/workloads/object.h"
 
-/* One event of a stream, as an answer told it or a state had it. */
+/* One stream event, as observed in a reply or in a node's store. */
 struct event_watch {
-	uint64_t op; /* that appended it; 0: not known */
+	uint64_t op; /* ID of the operation that appended the event, or 0 if unknown */
 	uint64_t revision;
 };
 
+/* The checkers' record of one event stream of a session. */
 struct stream_watch {
-	struct event_watch events[THING_EVENTS]; /* by number */
-	uint64_t told;                           /* newest number that is known */
-	uint64_t first;                          /* in the newest state that was looked at ... */
-	uint64_t next;                           /* ... */
-	uint64_t trimmed; /* highest number that anybody wanted to be trimmed */
+	struct event_watch events[THING_EVENTS]; /* indexed by event number */
+	uint64_t told;                           /* highest event number observed */
+	uint64_t first;                          /* first retained event in the latest state inspected */
+	uint64_t next;                           /* next event number in that state */
+	uint64_t trimmed; /* highest event number that a client asked to trim */
 };
 
-/* A use in a calm world, which must be written down soon. */
+/* A read of an object while no fault is active. The access must be recorded in the Raft log soon
+ * afterward. */
 struct use_watch {
-	int64_t at_us;  /* when; 0: none is waited for */
-	uint64_t term;  /* of the leader then ... */
-	int64_t log_ms; /* ... and the log's time there */
-	unsigned node;  /* that answered ... */
-	uint64_t life;  /* ... in this life */
+	int64_t at_us;  /* time of the read, or 0 if none is pending */
+	uint64_t term;  /* leader's term at that time */
+	int64_t log_ms; /* leader's log clock at that time */
+	unsigned node;  /* index of the node that served the read */
+	uint64_t life;  /* which of that node's successive processes served it */
 };
 
+/* The checkers' record of one client-created object, built from replies and store states. */
 struct thing_watch {
-	bool live;            /* it may be there */
-	unsigned ends;        /* operations that may have ended it */
-	uint64_t made;        /* where its creation took effect; 0: not known */
-	uint64_t seen_index;  /* newest state that had it; 0: none */
-	uint64_t revision;    /* as that state had it */
-	uint64_t gone_index;  /* oldest state that did not have it any more; 0: none */
-	int64_t active_ms;    /* in the newest state: last use, in the log's time ... */
-	int64_t active_us;    /* ... and when that was seen to change, in the world's */
-	int64_t alive_us;     /* the newest use that was acknowledged was asked for then */
-	uint64_t use;         /* an operation that counts as use, to be found in the log; 0: none */
-	uint64_t epoch_index; /* newest place at which its epoch was told ... */
-	uint64_t epoch;       /* ... and that */
+	bool live;            /* the object may exist */
+	unsigned ends;        /* operations that may have deleted it */
+	uint64_t made;        /* log index of its creation, or 0 if unknown */
+	uint64_t seen_index;  /* highest index at which it existed, or 0 */
+	uint64_t revision;    /* its revision at seen_index */
+	uint64_t gone_index;  /* first index at which it no longer existed, or 0 */
+	int64_t active_ms;    /* last access time in the latest state, on the log clock */
+	int64_t active_us;    /* simulation time at which active_ms last changed */
+	int64_t alive_us;     /* invocation time of the latest acknowledged access */
+	uint64_t use;         /* ID of an access still to be found in the log, or 0 */
+	uint64_t epoch_index; /* highest index at which its epoch was observed */
+	uint64_t epoch;       /* its epoch at epoch_index */
 	uint64_t set_index;   /* THING_CAS: last acknowledged write */
 	struct use_watch used;
 	struct stream_watch streams[THING_STREAMS];
 };
 
-/* About a thing: a failure's text begins with it. */
+/* Fail the simulation run with a violation of check. The printf-style message is prefixed with the
+ * object's number. */
 void thing_fail(struct world *w, enum check check, uint64_t number, const char *fmt, ...)
     PRINTF(4, 5);
+
+/* Return the checker state for an object. Objects are numbered from 1. */
 static inline struct thing_watch *thing_watch(struct world *w, uint64_t number)
 {
 	return &w->checks->things[number - 1];
 }
 
-/* True when an operation certainly had no effect. */
+/* Return true if the operation failed or was rejected, and so is known to have had no effect. */
 bool thing_refused(const struct op *op);
 
-/* An operation took effect at this place. */
+/* Record that operation op on object number took effect at log index revision. Fails the run if the
+ * operation was rejected or already took effect at another index. */
 void thing_place(struct world *w, uint64_t number, uint64_t op, uint64_t revision);
 
-/* stream.c: a stream as a state had it, from behind a number on; an append's answer. */
+/* Check a stream of object number, as observed at a log index, for lost, changed or misordered
+ * events. query[0] is the stream and query[1] is the event number after which it was read. */
 void stream_seen(struct world *w, uint64_t number, const uint64_t asked[2], uint64_t index,
                  const struct thing_seen *seen);
+
+/* Record the event created by an acknowledged append, and check it against earlier observations. */
 void stream_appended(struct world *w, const struct op *op);
 
-/* expiry.c: it is there at this index, or has gone since the index before. */
+/* Notify the expiry checker that the object exists at the given log index, in the state seen. */
 void expiry_present(struct world *w, uint64_t number, uint64_t index,
                     const struct thing_seen *seen);
+
+/* Check that an object that disappeared between log indexes before and index, without being deleted
+ * by a client, was due to expire. */
 void expiry_gone(struct world *w, uint64_t number, uint64_t before, uint64_t index);
-/* A write that counts as use was acknowledged. */
+/* Notify the expiry checker of an acknowledged write that refreshes the object's TTL. */
 void expiry_written(struct world *w, const struct op *op);
-/* A reader was shown it. */
+/* Notify the expiry checker that node returned the object to a reader, which counts as an
+ * access. */
 void expiry_used(struct node *node, uint64_t number, const struct thing_seen *seen);
-/* leader: has led for a while in a world without faults. */
+/* Run the periodic expiry checks on one object. Call only when leader has been the leader for some
+ * time with no faults active. */
 void expiry_time(struct node *leader, uint64_t number, const struct thing_seen *seen);
 
 #endif

@@ -1,6 +1,7 @@
-/* Checkers of releases: a node whose release takes an earlier state version only meets a newer
- * one in an entry, in a snapshot of the leader or on its own disk. It takes none of it in, says
- * which version there is and which it takes, and stops; nothing on its disk changes. */
+/* Version compatibility checkers. A node running an older release may encounter an unsupported
+ * state version in a log entry, in the leader's snapshot or on its own disk. It must apply none of
+ * that state, report both the version found and the highest version it supports, and stop without
+ * modifying its disk. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,9 +10,10 @@
 #include "sim/environment/member.h"
 #include "store/store.h"
 
-enum { SAYS_SO_US = 5000000 }; /* a snapshot is offered again each second */
+enum { SAYS_SO_US = 5000000 }; /* the leader offers its snapshot again every second */
 
-/* What it tells an operator names both versions. */
+/* Return true if the error message names both the version found and the highest supported
+ * version. */
 static bool names_both(const char *text, uint32_t version, uint32_t takes)
 {
 	char has[32];
@@ -22,7 +24,7 @@ static bool names_both(const char *text, uint32_t version, uint32_t takes)
 	return strstr(text, has) != NULL && strstr(text, up_to) != NULL;
 }
 
-/* Who follows a leader whose state it cannot take in says so soon. */
+/* Check that a follower promptly reports a leader whose state version it does not support. */
 static void check_silent(struct node *node)
 {
 	struct world *w = node->world;
@@ -61,7 +63,8 @@ void release_turn(struct node *node)
 		           store_beyond(store), node->takes);
 }
 
-/* The entries that it needs are gone from the leader's log: only a snapshot could have told it. */
+/* Return true if the leader has compacted the entries that the node needs, so that the node can
+ * only have found the newer version in a snapshot. */
 static bool met_in_snapshotter(const struct node *node)
 {
 	const struct node *leader = member_leader(node->world);

@@ -1,8 +1,8 @@
-/* Checkers of what leaves a node: every answer, whether its client hears it or not.
+/* Checkers for every reply that a node sends, whether or not the client receives it.
  *
- * A reply needs a majority's word that is younger than its request. A read's word is what the
- * members say of their leader; a write's is the entry on their disks. Under reads = lease a
- * leader's own reads need no word but a lease that runs when they leave. */
+ * A reply requires confirmation by a quorum after the request was made. For a read, the voters must
+ * have acknowledged their leader; for a write, they must have the entry on disk. With reads =
+ * lease, a read on the leader only requires a lease that is valid when the reply is sent. */
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
@@ -18,7 +18,8 @@ static bool is_voter(const struct raft_view *view, uint64_t raft_id)
 	return false;
 }
 
-/* This node said since then, as a voter of the view, that somebody leads in this term. */
+/* Return true if the node, as a voter in view, has acknowledged the leader of term since
+ * since_us. */
 static bool said_since(const struct watched *watch, const struct raft_view *view, uint64_t term,
                        int64_t since_us)
 {
@@ -31,7 +32,8 @@ static bool said_since(const struct watched *watch, const struct raft_view *view
 	return false;
 }
 
-/* Voters that said so; the leader counts itself. */
+/* Count the voters that have acknowledged the leader of term since since_us, including the leader
+ * itself. */
 static unsigned confirmations(struct world *w, const struct raft_view *view, uint64_t term,
                               int64_t since_us)
 {
@@ -42,7 +44,7 @@ static unsigned confirmations(struct world *w, const struct raft_view *view, uin
 	return n;
 }
 
-/* The most that agree on any leader. */
+/* Return the largest number of voters that have acknowledged the same leader since since_us. */
 static unsigned best_word(struct world *w, const struct raft_view *view, int64_t since_us)
 {
 	unsigned best = 1;
@@ -61,7 +63,8 @@ static unsigned best_word(struct world *w, const struct raft_view *view, int64_t
 	return best;
 }
 
-/* Majorities were counted over one configuration since then, as everybody knew it. */
+/* Return true if no node's configuration has changed since since_us, so that quorums were counted
+ * over the same voters throughout. */
 static bool config_steady(const struct world *w, int64_t since_us)
 {
 	for (unsigned i = 0; i < w->n; i++) {
@@ -71,7 +74,8 @@ static bool config_steady(const struct world *w, int64_t since_us)
 	return true;
 }
 
-/* As this node knows it, which may have moved in this very turn. */
+/* Return true if this node's configuration has not changed since since_us, including in the current
+ * loop iteration. */
 static bool own_config_steady(const struct node *node, int64_t since_us)
 {
 	const struct watched *watch = &node->world->checks->watches[node->at];
@@ -80,7 +84,8 @@ static bool own_config_steady(const struct node *node, int64_t since_us)
 	       watch->config_hash == member_hash(core_view(node->core));
 }
 
-/* The configuration in force: a leader counts over the newest in its log, before others know it. */
+/* Return the view with the effective configuration. A leader uses the latest configuration in its
+ * log before other nodes learn of it. */
 static const struct raft_view *newest_view(struct world *w)
 {
 	const struct raft_view *known = member_view(w);
@@ -91,13 +96,16 @@ static const struct raft_view *newest_view(struct world *w)
 	return core_view(leader->core);
 }
 
-/* A node that has been removed may still be answered: the configuration in force counts. */
+/* Return the view against which to check a reply's quorum, or NULL if the configuration changed
+ * meanwhile. A removed node may still receive replies, so the cluster's configuration takes
+ * precedence over the node's own. */
 static const struct raft_view *in_force(const struct node *node, int64_t since_us)
 {
 	const struct raft_view *own = core_view(node->core);
 	const struct raft_view *view = newest_view(node->world);
 
-	/* It changed in this very turn: the word was counted over the one before. */
+	/* The configuration changed in this iteration, so the quorum was counted over the previous
+	 * one. */
 	if (node->world->checks->watches[node->at].config_hash != member_hash(own))
 		return NULL;
 	if (view == NULL || member_hash(view) == member_hash(own))
@@ -132,8 +140,9 @@ static void check_read(struct node *node, const struct op *op)
 		           node->name, op->id, n, view->n_voters);
 }
 
-/* The leader died before anybody saw that it had committed the entry: it is one that was seen on a
- * disk. Where there never was one, nobody has it. */
+/* Return the largest number of voters that store the same entry at index, or 0 if none was ever
+ * appended there. Used when the leader died before its commit was observed, so that the committed
+ * entry is unknown. */
 static unsigned most_holders(struct world *w, const struct incarnations *voters, raft_index index)
 {
 	const struct place *p = check_place(w, index);
@@ -156,7 +165,8 @@ static void check_write(struct node *node, const struct op *op)
 	struct incarnations voters;
 	unsigned n;
 
-	/* Who has the answer from the leader may still have another entry at this place. */
+	/* A follower that relays the leader's reply may still have a different entry at this
+	 * index. */
 	if ((own->role != ROLE_LEADER && own->commit < op->revision) ||
 	    !disk_mark_at(&node->disk, op->revision, &mark))
 		mark = check_place(w, op->revision)->committed;
@@ -174,7 +184,7 @@ static void check_write(struct node *node, const struct op *op)
 		           node->name, op->id, n, view->n_voters, op->revision);
 }
 
-/* A write that is repeated is answered with the same place. */
+/* Check that every reply to a retried write reports the same log index. */
 static void check_same_place(struct node *node, const struct op *op)
 {
 	uint64_t *revision = &node->world->checks->revisions[op->id - 1];

@@ -1,5 +1,5 @@
-/* Checkers of sessions: epochs, and one creation for each life of a session. They look at all
- * answers and, entry by entry, at the replicated state of all nodes. */
+/* Session checkers: epochs never decrease, and a session is not created twice without a deletion in
+ * between. They inspect every reply and, entry by entry, the store of every node. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>
@@ -8,10 +8,11 @@
 #include "store/archive.h"
 #include "store/limits.h"
 
-/* An epoch as seen at an entry of the log: never less than at an older one. An answer shows the
- * state in the midst of its entry: other commands of the same entry may have changed the epoch
- * before and after, also by ending a life of the session and beginning another. A state and a read
- * show it after the whole entry: final. */
+/* Record a session's epoch at a log index and check that it is not lower than at an earlier index.
+ *
+ * A write reply shows the state partway through its entry: other commands in the same entry may
+ * change the epoch before or after it, even by deleting and recreating the session. final is true
+ * for reads and store states, which show the epoch after the whole entry. */
 static void see_epoch(struct node *node, unsigned session, uint64_t index, uint64_t epoch,
                       bool final)
 {
@@ -33,7 +34,7 @@ static void see_epoch(struct node *node, unsigned session, uint64_t index, uint6
 	s->epoch_index = index;
 }
 
-/* --- Two creations ------------------------------------------------------------------- */
+/* --- Duplicate creation ---------------------------------------------------------------------- */
 
 static bool failed(const struct op *op)
 {
@@ -41,7 +42,7 @@ static bool failed(const struct op *op)
 	       (op->outcome == OUTCOME_OK && op->result != RESULT_OK);
 }
 
-/* The session may have been deleted between these entries. */
+/* Return true if the session may have been deleted between log indexes from and to, inclusive. */
 static bool may_be_deleted(struct world *w, unsigned session, uint64_t from, uint64_t to)
 {
 	const struct op *op;
@@ -57,7 +58,8 @@ static bool may_be_deleted(struct world *w, unsigned session, uint64_t from, uin
 	return false;
 }
 
-/* Creations of the same session next to this one in the log, before and after it. */
+/* Check that a deletion can lie between this creation and every other creation of the same
+ * session. */
 static void check_created(struct node *node, const struct op *op)
 {
 	struct world *w = node->world;
@@ -80,7 +82,7 @@ static void check_created(struct node *node, const struct op *op)
 	}
 }
 
-/* --- Answers ------------------------------------------------------------------------- */
+/* --- Replies --------------------------------------------------------------------------------- */
 
 void session_written(struct node *node, const struct op *op)
 {
@@ -97,9 +99,10 @@ void session_read(struct node *node, const struct op *op)
 		see_epoch(node, op->session, op->index, op->epoch, true);
 }
 
-/* --- State --------------------------------------------------------------------------- */
+/* --- Store states ---------------------------------------------------------------------------- */
 
-/* A session as it is in a node's state; created_ms tells one life of it from the next. */
+/* Check a session as found in a node's store. A change in created_ms means that the session was
+ * recreated. */
 static void see_session(struct node *node, unsigned at, const struct session_view *view)
 {
 	struct world *w = node->world;
@@ -145,15 +148,16 @@ void session_count(struct node *node, size_t others)
 	const size_t asked_for = watch->registers + others;
 	const size_t n = store_count(core_store(node->core));
 
-	/* Where there are clients of MCP the others are theirs. */
+	/* In runs with MCP clients, any additional sessions belong to those clients. */
 	if (asked_for > n || (asked_for < n && !node->world->plan.mcp))
 		world_fail(node->world, CHECK_DUPLICATE, "%s has a session that nobody asked for",
 		           node->name);
 }
 
-/* --- Snapshots ----------------------------------------------------------------------- */
+/* --- Snapshots ------------------------------------------------------------------------------- */
 
-/* What a backup of its state restores is that state, with all that decides about retries. */
+/* Check that backing up and restoring the node's store reproduces it exactly, including the state
+ * used to deduplicate retries. */
 void session_end(struct node *node)
 {
 	const struct archive_head head = {.cluster_id = 1, .promise_max_ms = 1, .node = "sim"};

@@ -1,5 +1,5 @@
-/* Checkers of the minority countdown: it begins, runs and ends as the configuration says, by the
- * node's own clock, and never while the node is in a majority that nothing disturbs. */
+/* Checkers for the minority shutdown countdown. It must start, run and expire as configured, on the
+ * node's own clock, and must never run while the node is part of a healthy majority. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "sim/environment/process.h"
 #include "sim/environment/system.h"
 
-/* When a countdown that began then is over, by the node's clock. */
+/* Return the expiry time, on the node's clock, of a countdown that started at began_us. */
 static int64_t due_us(const struct node *node, int64_t began_us)
 {
 	const struct cluster_config *c = &node->config.cluster;
@@ -19,7 +19,8 @@ static int64_t due_us(const struct node *node, int64_t began_us)
 	return began_us + c->shutdown_delay_us;
 }
 
-/* In a majority that has been undisturbed for long enough that every member must see it. */
+/* Return true if the node is in a majority that has been fault-free long enough for all its members
+ * to detect that. */
 static bool in_sound_majority(const struct node *node)
 {
 	const struct checks *k = node->world->checks;
@@ -33,7 +34,7 @@ static void countdown_moved(struct node *node, bool up)
 
 	node->countdown = up;
 	watch->shutdown_told = false;
-	/* It began within this turn: not before it, and not later than now. */
+	/* The countdown started between the beginning of this loop iteration and now. */
 	watch->countdown_from_us = clock_read(node, node->world->now_us);
 	watch->countdown_to_us = clock_read(node, process_now(node));
 }
@@ -64,7 +65,8 @@ static void countdown_over(struct node *node, const struct core_event *ev)
 	watch->stopped = false;
 }
 
-/* What the members themselves find when they compare: here no memory changes by itself. */
+/* Fail the run on alarms that must never be raised: memory corruption and divergence (the simulator
+ * does not corrupt memory), or a live node being declared dead. */
 static void alarm_raised(struct node *node, const char *text)
 {
 	static const char *const never[] = {"memory changed by itself", "members differ",
@@ -118,7 +120,7 @@ void shutdown_turn(struct node *node)
 		           node->name);
 }
 
-/* A countdown that is not aborted when a majority is there again. */
+/* Check that shutdown countdowns are aborted once a majority is restored. */
 void shutdown_time(struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
@@ -134,8 +136,8 @@ void shutdown_time(struct world *w)
 	}
 }
 
-/* The process before this one: only a countdown, its removal, or a disk set aside, ends a node for
- * good. */
+/* At startup, check how the node's previous process ended. Only an expired countdown, removal from
+ * the cluster or a quarantined disk may stop a node permanently. */
 void shutdown_started(struct node *node)
 {
 	struct watched *watch = &node->world->checks->watches[node->at];

@@ -1,13 +1,14 @@
-/* Checkers of snapshots of the state and of fetching them.
+/* Checkers for taking and fetching snapshots.
  *
- * What the manifest on a disk names is there: durable, each chunk with the checksum that the
- * manifest tells, and all of them together the state that other nodes had at its index. After
- * healing no snapshot and no fetch lasts. */
+ * Every chunk listed in an on-disk manifest must exist, be durable and match its checksum, and
+ * together the chunks must yield the state that other nodes had at that index. After all faults
+ * heal, every snapshot and fetch must finish. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* Snapshots are followed inside of the consensus module: nobody else needs to know of them. */
+/* Return the node's consensus module. The checker reads its internals because no public interface
+ * exposes snapshot progress. */
 #include "consensus/internal.h"
 #include "replica/core_internal.h"
 #include "sim/checkers/internal.h"
@@ -18,7 +19,7 @@ static const struct consensus *room_of(const struct node *node)
 	return node->core->consensus;
 }
 
-/* --- What is on the disk ------------------------------------------------------------- */
+/* --- Stored snapshots ------------------------------------------------------------------------ */
 
 static bool is_there(struct node *node, const struct manifest *m, unsigned chunk)
 {
@@ -40,7 +41,7 @@ static bool is_there(struct node *node, const struct manifest *m, unsigned chunk
 	return wrong == NULL;
 }
 
-/* Put together again, the chunks are what other nodes had. */
+/* Check that the manifest's chunks load into the store state that it describes. */
 static void check_content(struct node *node, const struct manifest *m)
 {
 	struct image_loader *loader;
@@ -87,7 +88,7 @@ static void check_manifest(struct node *node, const struct manifest *m)
 		check_content(node, m);
 }
 
-/* A snapshot that came to its disk since the last look. */
+/* Verify the snapshot on the node's disk if it has changed since the last call. */
 static void look_at_disk(struct node *node)
 {
 	const struct disk_image *image = &node->disk.image;
@@ -110,7 +111,7 @@ static void look_at_disk(struct node *node)
 	free(m);
 }
 
-/* --- What is under way --------------------------------------------------------------- */
+/* --- Snapshots and fetches in progress ------------------------------------------------------- */
 
 static void count_chunks(struct world *w, const struct manifest *new, const struct manifest *old)
 {
@@ -180,7 +181,8 @@ void snapshotter_started(struct node *node)
 	watch->snapshot = 0;
 }
 
-/* Everything has worked for long: what is under way began lately. */
+/* At the end of the run, long after all faults have healed, check that any snapshot or fetch still
+ * in progress started recently. */
 void snapshotter_end(struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {

@@ -7,9 +7,10 @@
 
 #include "sim/checkers/objects.h"
 
-/* --- Events -------------------------------------------------------------------------- */
+/* --- Events ---------------------------------------------------------------------------------- */
 
-/* What stands under a number was appended by somebody, to this stream. */
+/* Check that the event comes from a client's append to this stream. If not, fail the run and return
+ * false. */
 static bool known_append(struct world *w, uint64_t number, uint64_t stream,
                          const struct thing_event *e)
 {
@@ -24,7 +25,7 @@ static bool known_append(struct world *w, uint64_t number, uint64_t stream,
 	return false;
 }
 
-/* Numbers follow the log. */
+/* Check that an event and its neighbors are numbered in log order. */
 static void check_order(struct world *w, uint64_t number, const struct stream_watch *s, uint64_t at)
 {
 	uint64_t before = s->events[at - 1].revision;
@@ -81,7 +82,7 @@ void stream_appended(struct world *w, const struct op *op)
 	see_event(w, op->thing, op->numbers[0], &e);
 }
 
-/* The events from here on are all there. */
+/* Check that a read returned the retained events after query[1] without gaps. */
 static void check_whole(struct world *w, uint64_t number, const uint64_t asked[2],
                         const struct thing_seen *seen)
 {
@@ -102,7 +103,7 @@ static void check_whole(struct world *w, uint64_t number, const uint64_t asked[2
 		           asked[0], seen->n_events, from, seen->next - 1);
 }
 
-/* What had been appended is there, or was pushed out or trimmed. */
+/* Check that every appended event is still present, unless it was evicted or trimmed. */
 static void check_kept(struct world *w, uint64_t number, uint64_t stream, uint64_t index,
                        const struct thing_seen *seen)
 {

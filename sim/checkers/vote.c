@@ -1,7 +1,10 @@
-/* Checkers of votes: once a term, and never while a promise of the voter runs. A promise is what
- * a heartbeat says; it binds the voter's incarnation by its own clock, whatever it remembers, until
- * its leader gives the lease up by a planned hand-over, has been overtaken, or is dead: that very
- * process, not one that came after it. */
+/* Vote checkers: a node votes at most once per term, and never while its promise to a leader is in
+ * effect.
+ *
+ * A promise is sent in a heartbeat. It binds the voter's incarnation, on the voter's own clock,
+ * even across restarts. It ends early only if the leader releases its lease in a leadership
+ * transfer, is superseded, or dies. Death refers to the process that was leader, not to a later
+ * process on the same node. */
 #include <inttypes.h>
 
 #include "base/cursor.h"
@@ -9,7 +12,8 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/process.h"
 
-/* Kinds and flags of doc/protocol: consensus/wire.h, version 1. */
+/* Message kinds, flags and offsets of wire format version 1; see doc/protocol and
+ * consensus/wire.h. */
 enum {
 	KIND_REQUEST_VOTE = 3,
 	KIND_VOTE_RESULT = 4,
@@ -18,8 +22,8 @@ enum {
 	FLAG_PRE_VOTE = 2,
 	REQUEST_FLAGS_AT = 34,
 	RESULT_FLAGS_AT = 10,
-	HEARTBEAT_BEFORE_SENT = 4,     /* bytes of a heartbeat before its send time ... */
-	HEARTBEAT_BEFORE_PROMISE = 64, /* ... and between that and its promise */
+	HEARTBEAT_BEFORE_SENT = 4,     /* heartbeat bytes that precede the send time */
+	HEARTBEAT_BEFORE_PROMISE = 64, /* bytes between the send time and the promise */
 };
 
 static struct vote *vote_place(struct checks *k, uint64_t voter, uint64_t term)
@@ -87,8 +91,8 @@ void promise_sent(struct node *from, const uint8_t *bytes, size_t len)
 	                      .until_us = (int64_t)(sent_us + promise_us)};
 }
 
-/* The leader who was promised announced that it hands over to this candidate: that one may win
- * the next term. */
+/* Return true if the leader that received the promise announced a leadership transfer to candidate,
+ * which may then win the next term. */
 static bool given_back(const struct world *w, const struct promise *p, uint64_t candidate,
                        uint64_t term)
 {
@@ -96,8 +100,8 @@ static bool given_back(const struct world *w, const struct promise *p, uint64_t 
 	       term == p->term + 1;
 }
 
-/* Somebody has led in a later term than the promise's: a majority was free to vote, so the leader
- * who was promised has no lease that rests on the rest of them. */
+/* Return true if a leader was elected after the promise's term and before term. A majority was then
+ * free to vote, so the remaining promises cannot sustain the old leader's lease. */
 static bool overtaken(const struct checks *k, const struct promise *p, uint64_t term)
 {
 	for (uint64_t t = p->term + 1; t < term && t < SIM_TERMS_MAX; t++) {
@@ -107,7 +111,8 @@ static bool overtaken(const struct checks *k, const struct promise *p, uint64_t 
 	return false;
 }
 
-/* A leader that died in the turn in which it won was never seen. */
+/* Return true if the process that was leader in term has exited. If none was recorded, it died in
+ * the loop iteration in which it won. */
 static bool leader_dead(const struct world *w, uint64_t term)
 {
 	const uint64_t reign = term < SIM_TERMS_MAX ? w->checks->reigns[term] : 0;
@@ -138,7 +143,7 @@ static void check_promise(struct node *voter, uint64_t candidate, uint64_t term)
 		return;
 	if (given_back(w, p, candidate, term)) {
 		p->until_us =
-		    0; /* its leader has no lease any more, and never again in that term */
+		    0; /* the leader has released its lease for the rest of that term */
 		return;
 	}
 	world_fail(w, CHECK_PROMISE,
@@ -147,8 +152,8 @@ static void check_promise(struct node *voter, uint64_t candidate, uint64_t term)
 	           voter->name, term, p->term, left_us);
 }
 
-/* Any vote, real or preliminary, asked for or given, by a process that started within the
- * longest promise that its predecessor may have given. */
+/* Check that a restarted process neither requests nor grants a vote or pre-vote until the longest
+ * promise that its predecessor could have made has expired. */
 static void check_mute(struct node *from, bool asks)
 {
 	struct world *w = from->world;
@@ -156,7 +161,7 @@ static void check_mute(struct node *from, bool asks)
 	const struct raft_view *view = core_view(from->core);
 	int64_t own_us = clock_read(from, process_now(from)) - from->start_own_us;
 
-	/* A process that was empty when it started had nothing to forget. */
+	/* A process that started with an empty disk has no earlier promises. */
 	if (!from->forgot || view->n_voters == 1)
 		return;
 	if (own_us < (int64_t)id->promise_max_ms * 1000)
@@ -183,7 +188,8 @@ static bool is_pre_vote(const uint8_t *bytes, size_t len, bool asks)
 	return len > at && (bytes[at] & FLAG_PRE_VOTE) != 0;
 }
 
-/* A real vote, given or a candidate's own, is on the voter's disk before anybody hears of it. */
+/* Check that a vote, including a candidate's vote for itself, is persisted before it is sent. Does
+ * not apply to pre-votes. */
 static void check_stored(struct node *from, uint64_t candidate, uint64_t term)
 {
 	const struct disk_image *m = &from->disk.image;

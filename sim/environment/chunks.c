@@ -6,15 +6,15 @@
 
 enum operation_type { OP_STORE, OP_SYNC, OP_READ };
 
-/* One thing that the disk was asked for. */
+/* A pending asynchronous chunk operation. */
 struct chunk_operation {
 	struct queue link;
 	enum operation_type type;
 	int64_t due_us;
-	bool lost; /* asked for by a process that was dead already */
+	bool lost; /* submitted after the process crashed */
 	struct chunk_name name;
 	uint64_t tag;
-	uint8_t *bytes; /* store: lent */
+	uint8_t *bytes; /* data to write for OP_STORE; borrowed */
 	size_t len;
 	uint64_t offset;
 };
@@ -49,8 +49,8 @@ static struct chunk_file *add(struct chunks *c, const struct chunk_name *name, c
                               size_t len)
 {
 	struct chunk_file *f = find(c, name);
-	/* Bytes are on the disk before they get their name, the same ones twice: whichever of two
-	 * files a loss of power leaves, it is whole. */
+	/* The data is synced before the file gets its name, and a rewritten chunk has identical
+	 * contents. Whichever of the two files survives a power failure is therefore complete. */
 	const bool durable = f != NULL && f->durable;
 
 	if (f != NULL)
@@ -101,7 +101,7 @@ static bool alive(struct chunks *c, uint64_t tag, bool sync)
 	return c->asked == NULL || c->asked(c->arg, tag, lost_power);
 }
 
-/* True, once, when this is to fail now. */
+/* Return true if the given failure is armed, and disarm it. */
 static bool fails(struct chunks *c, enum chunk_failure what)
 {
 	bool failing = c->failures & what;
@@ -165,7 +165,8 @@ static enum status disk_read(struct chunk_disk *d, const struct chunk_name *name
 	return ST_OK;
 }
 
-/* A rotten chunk is read with one byte changed. */
+/* Return a copy of the file's contents, with one byte altered if it is marked corrupt. The caller
+ * frees it. */
 static uint8_t *content(const struct chunk_file *f)
 {
 	uint8_t *copy = malloc(f->len);
@@ -315,7 +316,7 @@ void chunks_power_off(struct chunks *c, bool power)
 	c->heard = false;
 	if (!power)
 		return;
-	/* Without a draw: an index is as good as one. */
+	/* The parity of the index serves as a coin flip without consuming a random number. */
 	if (c->mark.index & 1)
 		c->mark = c->old_mark;
 	QUEUE_EACH (pos, after, &c->files) {

@@ -1,5 +1,6 @@
-/* The chunk disk in memory, beside sim/environment/disk.h: what is stored survives processes; a
- * name that was not made durable yet may be gone after a loss of power. */
+/* In-memory implementation of struct chunk_disk, the companion of sim/environment/disk.h. Stored
+ * snapshot chunks survive process restarts, but a file whose directory entry has not been synced
+ * may be lost in a power failure. */
 #ifndef SIM_ENVIRONMENT_CHUNKS_H
 #define SIM_ENVIRONMENT_CHUNKS_H
 
@@ -10,77 +11,92 @@
 #include "base/queue.h"
 #include "consensus/chunk_disk.h"
 
+/* One snapshot chunk file on a simulated disk. */
 struct chunk_file {
 	struct queue link;
 	struct chunk_name name;
-	bool durable;   /* its name too */
-	bool rotten;    /* a byte of it has changed */
+	bool durable;   /* the directory entry has been synced */
+	bool rotten;    /* reads return one altered byte */
 	uint8_t *bytes; /* owned */
 	size_t len;
 };
 
-/* What can be made to fail, once each. */
+/* One-shot I/O errors that can be injected into simulated chunk storage. */
 enum chunk_failure {
-	CHUNK_STORE = 1 << 0, /* the next chunk is not stored */
+	CHUNK_STORE = 1 << 0, /* the next chunk write fails */
 	CHUNK_SYNC = 1 << 1,  /* the next sync fails */
-	CHUNK_READ = 1 << 2,  /* the next chunk is not read */
+	CHUNK_READ = 1 << 2,  /* the next chunk read fails */
 };
 
+/* Simulated storage for one node's snapshot chunks and commit checkpoint, with fault injection. */
 struct chunks {
 	struct chunk_disk disk;
 	struct chunk_disk_ops ops;
 	bool heard;
-	bool full;               /* stores are refused for want of space: the whole disk has none */
-	bool no_space;           /* the same, for chunks only */
-	bool short_of_memory;    /* nothing is begun */
-	bool power_off_at_sync;  /* the machine loses power when the next sync is asked for */
-	bool lost;               /* what was stored was taken away, or replaced by an old copy */
-	unsigned failures;       /* enum chunk_failure, each taken off when it happens */
-	int64_t slow_us;         /* a fault adds this to every operation */
-	struct commit_mark mark; /* the last one; index 0: none */
-	struct commit_mark old_mark; /* the one before it */
-	uint64_t stored;             /* chunks that reached the disk, ever */
-	uint64_t read;               /* chunks of its own that it read for a fetch, ever */
+	bool full;               /* the whole disk is full: writes fail with ST_NO_SPACE */
+	bool no_space;           /* like full, but affects only chunks */
+	bool short_of_memory;    /* new operations fail with ST_NOMEM */
+	bool power_off_at_sync;  /* the machine loses power at the next sync request */
+	bool lost;               /* the files were deleted or replaced by an old copy */
+	unsigned failures;       /* enum chunk_failure bits, each cleared when it fires */
+	int64_t slow_us;         /* injected extra latency per operation */
+	struct commit_mark mark; /* latest commit checkpoint; index is 0 if there is none */
+	struct commit_mark old_mark; /* restored if a power failure loses the latest */
+	uint64_t stored;             /* total chunks written */
+	uint64_t read;               /* total local chunks read for a snapshot fetch */
 	struct queue files;          /* struct chunk_file */
-	struct queue pending;        /* operations under way, in order */
+	struct queue pending;        /* operations in progress, in completion order */
 	const int64_t *now_us;
 	struct prng *random;
 	int64_t last_due_us;
 	int64_t latency_min_us;
 	int64_t latency_max_us;
-	/* An operation will be finished then; may be NULL. */
+	/* Called with the completion time of each new operation. May be NULL. */
 	void (*due)(void *arg, int64_t at_us);
-	/* False: the process is dead, nothing of this reaches the disk; may be NULL. */
+	/* Called before each side effect. Returns false if the process has crashed, in which case
+	 * nothing is written. May be NULL. */
 	bool (*effect)(void *arg);
-	/* An operation was asked for, with this tag; lost_power: it is the last thing that happens.
-	 * False: the process is dead. May be NULL. */
+	/* Called when an operation is submitted. If lost_power is true, the machine must lose power
+	 * now. Returns false if the process has crashed. May be NULL. */
 	bool (*asked)(void *arg, uint64_t tag, bool lost_power);
 	void *arg;
 };
 
+/* Initialize empty chunk storage with the default latency. */
 void chunks_init(struct chunks *c);
-/* Remove everything. Nothing is under way. */
+/* Delete all chunk files and commit checkpoints. No operation may be pending. */
 void chunks_wipe(struct chunks *c);
+
+/* Replace the chunk files and commit checkpoints of to with durable copies of those of from. */
 void chunks_copy(const struct chunks *from, struct chunks *to);
 
-/* A process begins or ends: what was under way is gone. */
+/* Attach the chunk storage to a starting process. now_us (the simulation clock) and random are
+ * borrowed. No operation may be pending. */
 void chunks_open(struct chunks *c, const int64_t *now_us, struct prng *random);
-/* power: names that are not durable may be gone, too. */
+/* Simulate a process crash. If power_loss is true, unsynced chunk files and the latest commit
+ * checkpoint may be lost. */
 void chunks_power_off(struct chunks *c, bool power);
 
-/* What is stored is gone; with an old copy, that is there instead. Nothing is under way. */
+/* Simulate data loss: delete all chunks or, if old is not NULL, replace them with that earlier
+ * copy. No operation may be pending. */
 void chunks_lose(struct chunks *c, const struct chunks *old);
-/* Nothing goes wrong from now on. */
+/* Clear injected chunk I/O errors and delays. Corrupted or lost files are not repaired. */
 void chunks_heal(struct chunks *c);
 
-/* The stored version of a chunk; NULL: it is not there. */
+/* Return the stored chunk file with the given name, or NULL if it does not exist. */
 const struct chunk_file *chunks_find(const struct chunks *c, const struct chunk_name *name);
 
+/* Return the completion time of the next pending chunk operation, or INT64_MAX if there is none. */
 int64_t chunks_due_us(const struct chunks *c);
+
+/* Complete all chunk operations that are due and invoke their callbacks. */
 void chunks_run(struct chunks *c);
 
-/* Let one stored chunk rot; its file's name, or NULL when there is none. Static. */
+/* Corrupt one stored chunk, chosen by selector. Returns a static description of the file, or NULL
+ * if there are no chunks. */
 const char *chunks_rot(struct chunks *c, uint64_t where);
+
+/* Return true if any chunk has been corrupted or the chunks have been lost. */
 bool chunks_rotten(const struct chunks *c);
 
 #endif

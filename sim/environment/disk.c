@@ -10,14 +10,14 @@
 
 enum operation_type { OP_APPEND, OP_TRUNCATE, OP_PUT, OP_GET };
 
-/* One thing that the disk was asked for. */
+/* A pending asynchronous disk operation. */
 struct operation {
 	enum operation_type type;
 	struct queue link;
 	int64_t due_us;
-	bool lost;        /* asked for by a process that was dead already */
-	unsigned write;   /* append: with which others it is written */
-	raft_index first; /* truncate: the first one cut off */
+	bool lost;        /* submitted after the process crashed */
+	unsigned write;   /* OP_APPEND: appends with the same ID are written together */
+	raft_index first; /* OP_TRUNCATE: first index to remove */
 	struct raft_io_append *append;
 	raft_io_append_cb append_cb;
 	const struct raft_entry *entries;
@@ -26,7 +26,7 @@ struct operation {
 	raft_io_snapshot_put_cb put_cb;
 	const struct raft_snapshot *snapshot;
 	unsigned trailing;
-	struct disk_mark before; /* put: the log up to the snapshot */
+	struct disk_mark before; /* OP_PUT: fingerprint of the log up to the snapshot */
 	struct raft_io_snapshot_get *get;
 	raft_io_snapshot_get_cb get_cb;
 };
@@ -36,9 +36,10 @@ static struct disk *of(struct raft_io *io)
 	return CONTAINER_OF(io, struct disk, log.io);
 }
 
-/* --- Telling ------------------------------------------------------------------------- */
+/* --- Error injection ------------------------------------------------------------------------- */
 
-/* True, once, when this is to fail now. */
+/* If the given failure is armed, disarm it, set an error message that names file and return
+ * true. */
 static bool fails(struct disk *d, enum disk_failure what, const char *file)
 {
 	if (!(d->failures & what))
@@ -183,7 +184,8 @@ static struct operation *submit(struct disk *d, enum operation_type type)
 	return op;
 }
 
-/* All that wait while something else is under way are written together. */
+/* Return the write ID for a new append. All appends queued behind an operation in progress are
+ * merged into one write. */
 static unsigned write_of(struct disk *d)
 {
 	const struct operation *first;
@@ -247,7 +249,7 @@ static int io_get(struct raft_io *io, struct raft_io_snapshot_get *request,
 	return 0;
 }
 
-/* --- Finishing ----------------------------------------------------------------------- */
+/* --- Completion ------------------------------------------------------------------------------ */
 
 /* Write the first n entries of an append. */
 static void write_entries(struct disk *d, const struct operation *op, unsigned n)
@@ -267,7 +269,8 @@ static void write_entries(struct disk *d, const struct operation *op, unsigned n
 	}
 }
 
-/* Some of it may be there when it fails, as after a loss of power. */
+/* Perform an append. A failed write may leave some of its entries on disk, as a power failure
+ * does. */
 static int append_now(struct disk *d, const struct operation *op)
 {
 	if (d->broken) {
@@ -349,7 +352,7 @@ static void finish_get(struct disk *d, struct operation *op)
 	op->get_cb(op->get, s, 0);
 }
 
-/* store: it is written; else it is cancelled. */
+/* Complete and free an operation. A write is performed if store is true, and canceled otherwise. */
 static void finish(struct disk *d, struct operation *op, bool store)
 {
 	queue_remove(&op->link);
@@ -377,8 +380,8 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
 	struct disk *d = of(io);
 	struct queue *front;
 
-	/* In good order: what was asked for is written. After a crash nothing is left here but
-	 * what disk_power_off() has marked as lost. */
+	/* Cancel whatever is still pending. After a crash, disk_crash() has already applied the
+	 * writes that survive. */
 	while ((front = queue_front(&d->pending)) != NULL)
 		finish(d, CONTAINER_OF(front, struct operation, link), false);
 	log_writer_close(&d->log);
@@ -411,14 +414,15 @@ void disk_run(struct disk *d)
 	chunks_run(&d->chunks);
 }
 
-/* True when the write that it is part of has another batch behind it. */
+/* Return true if another batch follows op in the same merged write. */
 static bool is_joined(const struct disk *d, const struct operation *op)
 {
 	return op->link.next != &d->pending &&
 	       CONTAINER_OF(op->link.next, struct operation, link)->write == op->write;
 }
 
-/* Some of what was under way had reached the disk, in order. The callbacks never come. */
+/* With torn set, a random prefix of the pending operations reaches the disk. No callbacks are
+ * invoked. */
 void disk_power_off(struct disk *d, bool torn)
 {
 	struct queue *pos;
@@ -458,7 +462,7 @@ enum status disk_persist(struct disk *d, const struct identity *id)
 	return ST_OK;
 }
 
-/* --- Making, opening, copying -------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void disk_init(struct disk *d)
 {

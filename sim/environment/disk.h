@@ -1,18 +1,17 @@
-/* A disk in memory behind libraft's raft_io, with the identity file beside it: the simulator's,
- * and the one of the consensus module's own tests.
+/* In-memory disk that implements libraft's raft_io and stores the identity file. Used by the
+ * simulator and by the consensus unit tests.
  *
- * What is durable lives in struct disk_image and survives processes; what is under way dies with
- * its process. Operations take virtual time and finish in order. When a process dies, what was
- * not finished is gone, or torn: a part of its entries is there.
+ * Durable data lives in struct disk_image and survives process restarts. Operations take virtual
+ * time and complete in order. When a process crashes, its pending writes are lost or torn, leaving
+ * only some of their entries.
  *
- * As on a real disk, libraft's requests pass through consensus/log_writer.c. What is behind that
- * behaves as libraft's own backend: appends that wait while another is written become one write,
- * and of a torn one a later batch may be there without those before it.
+ * As in production, libraft's requests pass through consensus/log_writer.c. The layer below behaves
+ * like libraft's own backend: appends queued behind a write are merged into one write, and if that
+ * write is torn, a later batch may survive without the earlier ones.
  *
- * Rot is bytes that changed by themselves. The bytes stay here as they are; what is marked is
- * reported as consensus/storage.c and libraft report it on real files: with the file's name when
- * it is loaded or read. Nobody can tell the rot of the very last write from its torn end, so that
- * write does not rot here. */
+ * Bit rot is modeled with flags; the stored bytes do not change. Loading or reading flagged data
+ * reports an error with the file name, as consensus/storage.c and libraft do for real files.
+ * Corruption of the last write is indistinguishable from a torn write, so it is never injected. */
 #ifndef SIM_ENVIRONMENT_DISK_H
 #define SIM_ENVIRONMENT_DISK_H
 
@@ -28,22 +27,25 @@
 #include "consensus/log_writer.h"
 #include "sim/environment/chunks.h"
 
-/* What the whole log up to some entry is. */
+/* Fingerprint of a Raft log up to and including one entry. Equal fingerprints imply equal log
+ * prefixes. */
 struct disk_mark {
-	raft_term term;  /* of that entry */
-	uint64_t chain;  /* hash of all entries up to it */
-	uint64_t config; /* hash of the newest configuration up to it */
+	raft_term term;  /* term of the last entry */
+	uint64_t chain;  /* chained hash of all entries in the prefix */
+	uint64_t config; /* hash of the latest configuration in the prefix */
 };
 
+/* A Raft log entry stored on a simulated disk. */
 struct disk_entry {
 	struct disk_mark mark;
-	unsigned type;  /* raft's entry type */
-	unsigned batch; /* the write that it came with: one checksum for all of it */
-	bool rotten;    /* that checksum does not fit any more */
+	unsigned type;  /* libraft entry type */
+	unsigned batch; /* write batch; its entries share one checksum */
+	bool rotten;    /* the batch's checksum no longer matches */
 	uint8_t *bytes; /* owned */
 	size_t len;
 };
 
+/* The durable contents of a simulated disk, which survive process restarts. */
 struct disk_image {
 	bool has_identity;
 	struct identity identity;
@@ -54,122 +56,141 @@ struct disk_image {
 	size_t n;
 	size_t cap;
 	bool has_snapshot;
-	struct raft_snapshot snapshot;  /* one buffer */
-	struct disk_mark snapshot_mark; /* of the log up to its index; zeros: unknown */
-	raft_index open_from;           /* entries from here on are in the open segment */
-	unsigned batches;               /* writes so far */
-	bool holed; /* a torn write left a later batch without one before it: it looks rotten */
-	bool identity_rotten; /* until the file is replaced */
-	bool snapshot_rotten; /* until a newer one is stored */
-	unsigned meta_rotten; /* writes until both metadata files are replaced */
+	struct raft_snapshot snapshot;  /* always has exactly one buffer */
+	struct disk_mark snapshot_mark; /* log up to the snapshot; zeroed if unknown */
+	raft_index open_from;           /* first index in the open segment */
+	unsigned batches;               /* number of batches written */
+	bool holed; /* a torn write left a gap between batches, which loads as corruption */
+	bool identity_rotten; /* set until the file is replaced */
+	bool snapshot_rotten; /* set until a newer snapshot is stored */
+	unsigned meta_rotten; /* writes left until both metadata files are replaced */
 };
 
-/* What can be made to fail, once each. */
+/* One-shot I/O errors that can be injected into a simulated disk. */
 enum disk_failure {
-	DISK_APPEND = 1 << 0,   /* the next append is refused at once */
-	DISK_WRITE = 1 << 1,    /* the next append fails while it is written */
+	DISK_APPEND = 1 << 0,   /* the next append is rejected immediately */
+	DISK_WRITE = 1 << 1,    /* the next append fails partway through the write */
 	DISK_META = 1 << 2,     /* the next term or vote cannot be stored */
-	DISK_TRUNCATE = 1 << 3, /* the next truncation is not done, and no write after it */
+	DISK_TRUNCATE = 1 << 3, /* the next truncation and all later writes fail */
 	DISK_PUT = 1 << 4,      /* the next snapshot cannot be stored */
 	DISK_GET = 1 << 5,      /* the next snapshot cannot be read */
 	DISK_LOAD = 1 << 6,     /* the next load fails */
-	DISK_PERSIST = 1 << 7,  /* the next identity cannot be stored */
+	DISK_PERSIST = 1 << 7,  /* the next write of the identity file fails */
 };
 
-/* What can rot. */
+/* The parts of a simulated disk that disk_corrupt() can damage. */
 enum disk_part { DISK_IDENTITY, DISK_METADATA, DISK_ENTRY, DISK_SNAPSHOT, DISK_CHUNK, DISK_PARTS };
 
 struct disk;
 
-/* Whom it tells; each may be NULL. */
+/* Callbacks from a simulated disk to its owner. Each may be NULL. */
 struct disk_ops {
 	void *arg;
-	/* False: the process is dead, nothing of this reaches the disk. */
+	/* Called before each side effect. Returns false if the process has crashed, in which case
+	 * nothing is written. */
 	bool (*effect)(void *arg);
-	/* An entry was handed to the disk: what the log is from now on. */
+	/* Called when an entry is submitted, before it is durable. The fingerprint covers the log
+	 * up to index. */
 	void (*appended)(void *arg, raft_index index, const struct disk_mark *mark);
 	void (*voted)(void *arg, raft_term term, raft_id vote);
-	/* An operation will be finished then: disk_run() is wanted. */
+	/* Request a call to disk_run() at at_us, when an operation completes. */
 	void (*due)(void *arg, int64_t at_us);
-	/* The committed log up to an index; zeros: not known. */
+	/* Store the fingerprint of the committed log up to index in *ret, or zeros if it is
+	 * unknown. */
 	void (*committed)(void *arg, raft_index index, struct disk_mark *ret);
-	/* struct chunks: asked */
+	/* Called when a chunk operation is submitted; see on_submit in struct sim_chunks. */
 	bool (*chunk_asked)(void *arg, uint64_t tag, bool lost_power);
 };
 
-/* The log as it was handed over, whether written yet or not: index start + i. */
+/* Shadow log: the fingerprints of all entries submitted to a simulated disk, whether or not they
+ * are durable yet. prefixes[i] belongs to log index start + i. */
 struct disk_shadow {
 	raft_index start;
-	struct disk_mark base;   /* just before start; zeros: unknown */
+	struct disk_mark base;   /* log up to start - 1; zeroed if unknown */
 	struct disk_mark *marks; /* owned */
 	size_t n;
 	size_t cap;
 };
 
+/* One node's simulated disk: durable contents, pending operations and injected faults. */
 struct disk {
-	struct log_writer log; /* log.io is for libraft */
+	struct log_writer log; /* log.io is passed to libraft */
 	struct raft_io
-	    writer; /* its functions, before those that keep the shadow took their places */
-	struct chunks chunks; /* of the state */
+	    writer; /* log.io's methods before shadow_install_hooks() */
+	struct chunks chunks; /* snapshot chunks */
 	struct disk_image image;
 	struct disk_shadow shadow;
 	struct disk_ops ops;
-	const int64_t *now_us; /* the world's */
+	const int64_t *now_us; /* simulation clock */
 	struct prng *random;
-	struct queue pending;   /* operations under way, in order */
-	unsigned writes;        /* begun, or waiting for the one before */
-	bool dead;              /* the process is: nothing of what it asks for reaches the disk */
-	int64_t last_due_us;    /* operations finish in order */
-	int64_t latency_min_us; /* of each operation, at the least ... */
-	int64_t latency_max_us; /* ... and at the most */
-	int64_t slow_us;        /* a fault adds this */
-	bool full;              /* no space in reserve is reported */
-	bool hung;              /* nothing that was begun ends */
-	unsigned failures;      /* enum disk_failure, each taken off when it happens */
-	bool broken;            /* a truncation failed: this process writes nothing more */
+	struct queue pending;   /* operations in progress, in completion order */
+	unsigned writes;        /* number of merged writes started or queued so far */
+	bool dead;              /* the process has crashed; its requests have no effect */
+	int64_t last_due_us;    /* latest completion time, to keep operations in order */
+	int64_t latency_min_us; /* minimum latency per operation */
+	int64_t latency_max_us; /* maximum latency per operation */
+	int64_t slow_us;        /* injected extra latency per operation */
+	bool full;              /* report that no reserved space is left */
+	bool hung;              /* pending operations do not complete */
+	unsigned failures;      /* enum disk_failure bits, each cleared when it fires */
+	bool broken;            /* a write or truncation failed; writes fail until restart */
 };
 
+/* Initialize an empty simulated disk with the default latency. */
 void disk_init(struct disk *d);
+
+/* Free the contents of a simulated disk. No operation may be pending. */
 void disk_close(struct disk *d);
 
-/* A process opens it. */
+/* Attach the disk to a starting process and set up d->log.io for libraft. ops is copied; now_us
+ * (the simulation clock) and random are borrowed. */
 void disk_open(struct disk *d, const struct disk_ops *ops, const int64_t *now_us,
                struct prng *random);
 
-/* Replace the identity file. ST_NO_SPACE, ST_IO: it is as before. */
+/* Replace the identity file. Returns ST_OK, or ST_NO_SPACE or ST_IO with the file unchanged. */
 CHECKED enum status disk_persist(struct disk *d, const struct identity *id);
 
-/* Finish what is due. */
+/* Complete all disk operations that are due and invoke their callbacks. */
 void disk_run(struct disk *d);
+
+/* Return the completion time of the next operation, or INT64_MAX if none is pending or the disk is
+ * hung. */
 int64_t disk_due_us(const struct disk *d);
 
-/* The process died: what is under way is lost, or torn. Before core_close(). */
+/* Simulate a process crash. Pending writes are lost or, if torn is true, may be partially applied.
+ * Call before core_close(). */
 void disk_power_off(struct disk *d, bool torn);
 
-/* The process ended in good order: no segment is open any more. */
+/* Close the open log segment, as a clean shutdown does. */
 void disk_seal(struct disk *d);
 
-/* Let a part of it rot; where: which entry. The name of the file, or NULL when there is none. */
+/* Inject bit rot into one part of the disk; selector chooses the entry or chunk. Returns a static
+ * name for the affected file, or NULL if nothing was corrupted. */
 const char *disk_rot(struct disk *d, enum disk_part part, uint64_t where);
-/* True while something on it is rotten. */
+/* Return true if the disk has corrupted data or has lost snapshot chunks. */
 bool disk_rotten(const struct disk *d);
 
-/* Empty it; or copy what is durable. */
+/* Erase all contents of the simulated disk. */
 void disk_wipe(struct disk *d);
+
+/* Replace the contents of disk to with a copy of the durable contents of from. */
 void disk_copy(const struct disk *from, struct disk *to);
 
-/* The log as handed over, up to index; false when that is not in it. */
+/* Store the fingerprint of the log up to index in *ret, including entries that are not durable yet.
+ * Returns false if index is outside the log. */
 bool disk_mark_at(const struct disk *d, raft_index index, struct disk_mark *ret);
-/* The end of it. */
+/* Return the fingerprint of the whole log, including entries that are not durable yet. */
 struct disk_mark disk_last(const struct disk *d);
-/* Hash of one member of a configuration; a configuration's is the sum over its members. */
+/* Hash one member of a Raft configuration. The hash of a configuration is the sum of its members'
+ * hashes. */
 static inline uint64_t disk_member_hash(uint64_t id, bool voter)
 {
 	struct prng p = {id ^ (uint64_t)voter << 63};
 
 	return prng_next(&p);
 }
-/* True when the log up to index with this chain is durable here. */
+/* Return true if the entry at index is durable with the given chain hash, or is covered by the
+ * stored snapshot. */
 bool disk_holds(const struct disk *d, raft_index index, uint64_t chain);
 
 #endif

@@ -6,8 +6,8 @@
 #include <string.h>
 
 enum {
-	METADATA_FILES = 2,    /* written in turn */
-	SEGMENT_ENTRIES = 100, /* a segment is full then: few, so that both kinds are met */
+	METADATA_FILES = 2,    /* written alternately */
+	SEGMENT_ENTRIES = 100, /* small, so that runs cover both open and closed segments */
 };
 
 void *image_bytes(const void *bytes, size_t len)
@@ -71,9 +71,9 @@ void image_close(struct disk_image *m)
 	m->open_from = 1;
 }
 
-/* --- Rot ----------------------------------------------------------------------------- */
+/* --- Corruption ------------------------------------------------------------------------------ */
 
-/* An entry, but none of the last write while the segment is open. */
+/* Mark one log entry as corrupt, unless it belongs to the last write of an open segment. */
 static const char *rot_entry(struct disk_image *m, uint64_t where)
 {
 	struct disk_entry *e;
@@ -104,7 +104,7 @@ const char *image_rot(struct disk_image *m, enum disk_part part, uint64_t where)
 	}
 }
 
-/* Place of the first rotten entry, or n. */
+/* Return the array position of the first corrupt entry, or m->n if there is none. */
 static size_t first_rotten(const struct disk_image *m)
 {
 	size_t i = 0;

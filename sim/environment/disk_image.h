@@ -1,27 +1,37 @@
-/* What is durable on a simulated disk: copied, cut, emptied, rotten. */
+/* Operations on struct disk_image, the durable contents of a simulated disk. */
 #ifndef SIM_ENVIRONMENT_DISK_IMAGE_H
 #define SIM_ENVIRONMENT_DISK_IMAGE_H
 
 #include "sim/environment/disk.h"
 
-/* A copy in libraft's memory. */
+/* Return a copy of bytes allocated with raft_malloc(). The caller owns it. */
 void *image_bytes(const void *bytes, size_t len);
+
+/* Deep-copy a single-buffer snapshot using libraft's allocator. The caller owns the copy. */
 void image_copy_snapshot(const struct raft_snapshot *from, struct raft_snapshot *to);
 
-/* Cut off the entries from index on; 0: all. */
+/* Remove the log entries at and after index. An index of 0 removes all entries. */
 void image_cut(struct disk_image *m, raft_index index);
+
+/* Free the image's snapshot, if it has one. */
 void image_drop_snapshot(struct disk_image *m);
-/* Copies the entry's bytes. */
+/* Append an entry to the image's log, copying its bytes. */
 void image_add(struct disk_image *m, const struct disk_entry *entry);
-/* Let a part of it rot: the file's name, or NULL when there is no such thing. */
+/* Mark one part of the image as corrupt; selector chooses the log entry. Returns a static name for
+ * the affected file, or NULL if nothing was corrupted. */
 const char *image_rot(struct disk_image *m, enum disk_part part, uint64_t where);
+
+/* Return true if any part of the image is marked corrupt. */
 bool image_rotten(const struct disk_image *m);
-/* The whole log. */
+/* Return the fingerprint of the whole durable log, or zeros if it is empty or unknown. */
 struct disk_mark image_last(const struct disk_image *m);
-/* What a load finds out: false, with the file's name, when a checksum does not fit. */
+/* Simulate the checksum verification done at load time. On a mismatch, return false and write a
+ * message that names the file to errmsg, a buffer of len bytes. */
 bool image_sound(const struct disk_image *m, char *why, size_t len);
-/* Empty it. */
+/* Free the image's contents and reset it to an empty disk. */
 void image_close(struct disk_image *m);
+
+/* Replace the contents of image to with a deep copy of from. */
 void image_copy(const struct disk_image *from, struct disk_image *to);
 
 #endif

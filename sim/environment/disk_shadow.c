@@ -1,4 +1,4 @@
-/* Marks: what the log up to each entry is, on the disk and as it was handed over. */
+/* Log prefix fingerprints for the durable and submitted entries of a simulated disk. */
 #include "sim/environment/disk_shadow.h"
 
 #include <assert.h>
@@ -21,7 +21,7 @@ static uint64_t config_hash(const struct raft_buffer *buf)
 	return hash;
 }
 
-/* The same log gives the same chain on every node: each link holds all before it. */
+/* Each hash covers all preceding entries, so identical logs yield the same chain on every node. */
 struct disk_mark mark_next(const struct disk_mark *before, const struct raft_entry *e)
 {
 	uint64_t parts[4] = {before->chain, e->term, e->type, XXH3_64bits(e->buf.base, e->buf.len)};
@@ -65,7 +65,7 @@ void shadow_load(struct disk *d)
 		shadow_add(s, &m->entries[i].mark);
 }
 
-/* --- What libraft asks for ----------------------------------------------------------- */
+/* --- raft_io hooks --------------------------------------------------------------------------- */
 
 static struct disk *of(struct raft_io *io)
 {
@@ -131,9 +131,10 @@ void shadow_wrap(struct disk *d)
 	d->log.io.snapshot_put = ask_put;
 }
 
-/* --- Asking about it ----------------------------------------------------------------- */
+/* --- Queries --------------------------------------------------------------------------------- */
 
-/* The log up to a snapshot. What stands there now may be the tail that it replaces. */
+/* The local entry at the snapshot's index may belong to a stale suffix that the snapshot replaces.
+ * In that case, use the committed log. */
 struct disk_mark shadow_snapshot(const struct disk *d, const struct raft_snapshot *snapshot)
 {
 	struct disk_mark mark = {0, 0, 0};

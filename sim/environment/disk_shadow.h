@@ -1,23 +1,28 @@
-/* The log as it was handed to a simulated disk, entry by entry, whether written yet or not.
+/* Shadow log: tracks every entry submitted to a simulated disk, whether or not it is durable yet.
  *
- * Checkers compare logs by their marks: equal marks, equal logs up to there. */
+ * Checkers compare logs by fingerprint (struct log_prefix): two logs with the same fingerprint at
+ * an index are identical up to that index. */
 #ifndef SIM_ENVIRONMENT_DISK_SHADOW_H
 #define SIM_ENVIRONMENT_DISK_SHADOW_H
 
 #include "sim/environment/disk.h"
 
-/* The mark of the entry behind one with this mark. */
+/* Return the fingerprint that results from appending entry e to a log whose fingerprint is
+ * *before. */
 struct disk_mark mark_next(const struct disk_mark *before, const struct raft_entry *e);
 
+/* Append the fingerprint of a newly submitted entry to the shadow log. */
 void shadow_add(struct disk_shadow *s, const struct disk_mark *mark);
-/* As a process finds it: what is durable. */
+/* Rebuild the shadow log from the disk's durable entries, as a starting process would find them. */
 void shadow_load(struct disk *d);
-/* The log up to a snapshot that was or is asked for; zeros: unknown. */
+/* Return the fingerprint of the log up to the snapshot's index, or zeros if it is unknown. */
 struct disk_mark shadow_snapshot(const struct disk *d, const struct raft_snapshot *snapshot);
-/* Whatever libraft asks d->log for is noted first. */
+/* Wrap the append, truncate and snapshot_put methods of d->log.io so that they update the shadow
+ * log first. */
 void shadow_wrap(struct disk *d);
 
-/* False: the process is dead. */
+/* Give the simulator a chance to crash the process before a disk operation. Returns false if the
+ * process has crashed, in which case the operation must have no effect. */
 bool disk_effect(struct disk *d);
 
 #endif

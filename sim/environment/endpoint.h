@@ -1,14 +1,17 @@
-/* MCP on a simulated process: what node/http_endpoint.c does in production. */
+/* The MCP endpoint of a simulated process; the counterpart of node/http_endpoint.c. */
 #ifndef SIM_ENVIRONMENT_ENDPOINT_H
 #define SIM_ENVIRONMENT_ENDPOINT_H
 
 #include "sim/world.h"
 
-/* When the process starts, in worlds that have MCP clients; its replica is there. */
+/* Start the MCP endpoint of a simulated node. Called at process start in runs with MCP clients,
+ * after the replica has been created. */
 void endpoint_open(struct node *node);
-/* The replica's loop turned, and has to do so again by then, on the process's clock. */
+/* Notify the endpoint that the replica's event loop completed an iteration. The next one is due by
+ * due_us, on the process's clock. */
 void endpoint_turned(struct node *node, int64_t due_us);
-/* The process is gone; its replica has closed, and is not freed yet. */
+/* Close and free the node's MCP endpoint, if any, when its process exits. Call after the replica is
+ * closed and before it is freed. */
 void endpoint_close(struct node *node);
 
 #endif

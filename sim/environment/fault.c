@@ -1,4 +1,4 @@
-/* Carries out what the plan says. */
+/* Fault injection: starts and ends the faults listed in a simulation plan. */
 #include <assert.h>
 
 #include "sim/checkers/check.h"
@@ -12,7 +12,8 @@
 
 enum { MS = 1000, DAMAGE_PAUSE_US = 8000000 };
 
-/* Cut every way from the nodes of the mask to the others, and back if both. */
+/* Block (delta 1) or unblock (delta -1) traffic from the nodes in mask to all other nodes, and also
+ * in reverse if symmetric is true. */
 static void split(struct world *w, unsigned mask, bool both, int delta)
 {
 	for (unsigned i = 0; i < w->n; i++) {
@@ -26,7 +27,7 @@ static void split(struct world *w, unsigned mask, bool both, int delta)
 	}
 }
 
-/* At the ports of all nodes of the mask. */
+/* Start a connection flood against every node in the bitmask f->a. */
 static void flood(struct world *w, const struct plan_fault *f)
 {
 	for (unsigned i = 0; i < w->n; i++) {
@@ -35,7 +36,7 @@ static void flood(struct world *w, const struct plan_fault *f)
 	}
 }
 
-/* Faults of the wire: delta 1 begins, -1 ends. */
+/* Start (delta 1) or end (delta -1) a network fault. Returns false if f is not a network fault. */
 static bool wire(struct world *w, const struct plan_fault *f, int delta)
 {
 	unsigned a = f->a - 1;
@@ -58,7 +59,8 @@ static bool wire(struct world *w, const struct plan_fault *f, int delta)
 		return true;
 	case FAULT_RESET:
 		network_reset(w, a, b);
-		check_disturbed(&w->nodes[a]); /* it is over at once, but dialling takes its time */
+		/* a reset is instant, but reconnecting takes time */
+		check_disturbed(&w->nodes[a]);
 		check_disturbed(&w->nodes[b]);
 		return true;
 	case FAULT_SLOW:
@@ -79,7 +81,7 @@ static bool wire(struct world *w, const struct plan_fault *f, int delta)
 	case FAULT_CLIENTS_CUT:
 		wires_cut(w, a, delta);
 		return true;
-	case FAULT_FLOOD: /* they know themselves when they go */
+	case FAULT_FLOOD: /* a flood ends by itself */
 		if (delta > 0)
 			flood(w, f);
 		return true;
@@ -88,8 +90,8 @@ static bool wire(struct world *w, const struct plan_fault *f, int delta)
 	}
 }
 
-/* A disk may lose something while everybody else is in order and nothing was lost lately:
- * more at once is outside of what is promised. */
+/* Return true if the node's disk may lose data now: the other nodes are healthy and no disk was
+ * damaged recently. Concurrent data loss is outside the fault model. */
 static bool may_damage(struct world *w, const struct node *node)
 {
 	struct electorate e;
@@ -101,7 +103,7 @@ static bool may_damage(struct world *w, const struct node *node)
 		const struct node *other = &w->nodes[i];
 
 		if (disk_rotten(&other->disk) || other->aside)
-			return false; /* not found out yet, but as good as lost */
+			return false; /* undetected damage counts as data loss */
 	}
 	member_electorate(w, &e);
 	return e.hash != 0 && member_others(w, &e, node->at) >= e.needed;
@@ -148,7 +150,7 @@ static void damage(struct world *w, struct node *node, const struct plan_fault *
 	process_start_in(node, f->for_us);
 }
 
-/* Faults of the chunk disk. */
+/* Start a fault that affects snapshot chunk storage. */
 static void begin_chunks(struct node *node, const struct plan_fault *f)
 {
 	static const enum chunk_failure errors[] = {CHUNK_STORE, CHUNK_SYNC, CHUNK_READ};
@@ -238,7 +240,7 @@ static void leap(struct node *node, int64_t us)
 		return;
 	}
 	clock_stop_for(node, -us);
-	node->clock.wall_ms -= us / MS; /* it does not leap with it */
+	node->clock.wall_ms -= us / MS; /* the wall clock does not jump */
 	check_disturbed(node);
 	if (!node->paused)
 		process_wake(node);
@@ -443,7 +445,8 @@ void fault_heal_all(struct world *w)
 			process_resume(node);
 		if (node->older)
 			change_release(node, false, 0);
-		if (disk_rotten(&node->disk)) /* no scare may come when all are well */
+		/* restart now so that the corruption cannot surface later */
+		if (disk_rotten(&node->disk))
 			process_die(node, true, false);
 		if (node->state == PROCESS_DOWN)
 			process_start_in(node, 0);

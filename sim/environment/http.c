@@ -12,22 +12,22 @@ enum {
 	LATENCY_MIN_US = 100,
 	LATENCY_MAX_US = 1500,
 	TRIES_MAX = 6,          /* haproxy.cfg: retries 5 */
-	CHECK_US = 200000,      /* ... inter, */
-	CHECKS_FAILED = 2,      /* ... fall */
-	MISSED_MIN_US = 400000, /* so a machine without power is missed after this ... */
-	MISSED_MAX_US = 900000, /* ... or that */
-	SENT_AGAIN_US = 20000,  /* what did not arrive */
+	CHECK_US = 200000,      /* haproxy.cfg: inter */
+	CHECKS_FAILED = 2,      /* haproxy.cfg: fall */
+	MISSED_MIN_US = 400000, /* minimum time to detect that a machine lost power */
+	MISSED_MAX_US = 900000, /* maximum time to detect it */
+	SENT_AGAIN_US = 20000,  /* retransmission interval during a partition */
 	BODY_MAX = 1 << 20,
 };
 
 struct wires {
 	struct prng random;
-	struct queue list;              /* of those that are not free */
-	uint64_t last;                  /* connection */
-	int64_t check_us;               /* the next one */
-	unsigned failed[SIM_NODES_MAX]; /* checks in a row, by node */
-	int cut[SIM_NODES_MAX];         /* so many faults keep clients from it */
-	int64_t cut_us;                 /* one did then */
+	struct queue list;              /* active connections */
+	uint64_t last;                  /* last connection ID assigned */
+	int64_t check_us;               /* time of the next health check */
+	unsigned failed[SIM_NODES_MAX]; /* consecutive failed health checks per node */
+	int cut[SIM_NODES_MAX];         /* active client partitions per node */
+	int64_t cut_us;                 /* when a partition last started or ended */
 };
 
 const char *balancer_name(enum balancer b)
@@ -51,9 +51,10 @@ static struct wire *find(const struct world *w, uint64_t connection)
 	return NULL;
 }
 
-/* --- What is asked --------------------------------------------------------------------------- */
+/* --- Building requests ----------------------------------------------------------------------- */
 
-/* Its place in the text, which may still move. */
+/* Add a header unless value is NULL. build_request() sets the value pointer later, because the
+ * buffer may still be reallocated. */
 static void put_header(struct wire *wire, const char *name, const char *value)
 {
 	struct http_head *h = &wire->head.head;
@@ -85,7 +86,7 @@ static void put_request(struct wire *wire, const struct wire_words *words)
 	put_header(wire, "Last-Event-ID", words->last_event);
 	put_header(wire, "Mcp-Method", words->method);
 	put_header(wire, "Mcp-Name", words->name);
-	/* haproxy.cfg, too: so the cluster knows a request that is repeated. */
+	/* As in haproxy.cfg, add a key that lets the cluster recognize a retried request. */
 	(void)snprintf(key, sizeof key, "%016" PRIx64, prng_next(&wire->world->wires->random));
 	put_header(wire, "Idempotency-Key", wire->balancer == BALANCER_REPEATS ? key : NULL);
 	wire->head.body_len = words->body == NULL ? 0 : strlen(words->body);
@@ -99,7 +100,7 @@ static void put_request(struct wire *wire, const struct wire_words *words)
 	wire->head.body = (const uint8_t *)at;
 }
 
-/* --- Balancers ------------------------------------------------------------------------------- */
+/* --- Load balancer --------------------------------------------------------------------------- */
 
 static bool is_cut(const struct node *n)
 {
@@ -111,7 +112,7 @@ static bool takes_connections(const struct node *n)
 	return n->state != PROCESS_DOWN && n->loop != NULL && !is_cut(n);
 }
 
-/* /readyz says that it serves, or will in a moment. */
+/* Model the /readyz health check: return true if the node is serving or is about to. */
 static bool is_sound(const struct node *n)
 {
 	enum status why;
@@ -126,7 +127,8 @@ static bool is_offered(const struct wire *wire, const struct node *n)
 	                                wire->world->wires->failed[n->at] < CHECKS_FAILED);
 }
 
-/* Anybody, but rather one that did not have the request yet. NULL: there is nobody. */
+/* Pick a random available node, preferring one that has not yet received this request. Returns NULL
+ * if none is available. */
 static struct node *choose(const struct wire *wire)
 {
 	struct world *w = wire->world;
@@ -191,7 +193,7 @@ static void send(struct wire *wire)
 	struct world *w = wire->world;
 	struct wire_part *nobody;
 
-	drop_parts(wire); /* of a connection before */
+	drop_parts(wire); /* left over from the previous attempt */
 	wire->id = ++w->wires->last;
 	wire->tries++;
 	wire->node = choose(wire);
@@ -264,7 +266,7 @@ const struct node *wire_served_by(const struct wire *wire)
 	return n != NULL && is_at(wire, n) && is_sound(n) ? n : NULL;
 }
 
-/* --- For nodes ------------------------------------------------------------------------------- */
+/* --- Server side ----------------------------------------------------------------------------- */
 
 const struct http_request *wire_request(const struct world *w, uint64_t connection)
 {
@@ -273,7 +275,8 @@ const struct http_request *wire_request(const struct world *w, uint64_t connecti
 	return wire == NULL ? NULL : &wire->head;
 }
 
-/* NULL: the client is gone, or the process. */
+/* Return the connection to respond on, or NULL if the client has disconnected or the process has
+ * crashed. */
 static struct wire *reach(struct node *node, uint64_t connection)
 {
 	struct wire *wire = find(node->world, connection);
@@ -325,14 +328,14 @@ void wire_end(struct node *node, uint64_t connection)
 		bring(wire, part_new(WIRE_END, NULL, 0));
 }
 
-/* --- What happens ---------------------------------------------------------------------------- */
+/* --- Event handling -------------------------------------------------------------------------- */
 
 static void arrive(struct wire *wire)
 {
 	struct node *n = wire->node;
 
 	if (n == NULL)
-		return; /* its balancer gave it up */
+		return; /* the load balancer dropped the connection */
 	if (is_at(wire, n) && takes_connections(n))
 		loop_knock(n, wire->id, false);
 	else
@@ -361,7 +364,7 @@ void wires_act(struct world *w, uint64_t connection, bool up)
 		return;
 	p = CONTAINER_OF(front, struct wire_part, link);
 	if (p->at_us > w->now_us)
-		return; /* what was to arrive now was lost */
+		return; /* the part scheduled for this time was dropped */
 	queue_remove(front);
 	world_note(w, 430 + p->news, connection, p->len << 16 | p->code);
 	if (is_repeated(wire, p)) {
@@ -377,7 +380,7 @@ void wires_act(struct world *w, uint64_t connection, bool up)
 	free(p);
 }
 
-/* A balancer ends it, on both sides. */
+/* Close both sides of a connection from the load balancer. The client notices at at_us. */
 static void cut(struct wire *wire, int64_t at_us)
 {
 	leave_node(wire);
@@ -447,7 +450,7 @@ void wires_lost(struct node *node, bool told)
 
 		if (wire->node != node)
 			continue;
-		/* A reset takes what was not read yet. */
+		/* A TCP reset discards unread data. */
 		if (!told || world_chance(random, 30))
 			drop_parts(wire);
 		if (told)

@@ -9,7 +9,7 @@
 #include "sim/environment/http.h"
 #include "sim/environment/process.h"
 
-enum { CROSS_US = 20 }; /* until a thread takes what was sent to it */
+enum { CROSS_US = 20 }; /* delay before a thread handles new input */
 
 void loop_init(struct uv_loop_s *loop, struct node *node)
 {
@@ -35,17 +35,16 @@ static void run_soon(struct uv_loop_s *loop)
 	run_at(loop, loop->node->world->now_us + CROSS_US);
 }
 
-/* --- os/loop_thread.h
- * ----------------------------------------------------------------------------- */
+/* os/loop_thread.h */
 
 struct thread {
 	struct uv_loop_s *loop;
 	struct thread_ops ops;
-	struct mailbox in;    /* to the thread */
-	struct mailbox out;   /* from it */
-	struct letter *taken; /* the rest of what came to the thread, */
-	struct letter *heard; /* ... and from it */
-	int64_t tick_us;      /* the next one */
+	struct mailbox in;    /* messages to the thread */
+	struct mailbox out;   /* messages from the thread */
+	struct letter *taken; /* dequeued from in but not yet processed */
+	struct letter *heard; /* dequeued from out but not yet processed */
+	int64_t tick_us;      /* time of the next tick */
 };
 
 enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, struct thread **ret)
@@ -74,7 +73,7 @@ void thread_send_from(struct thread *t, struct letter *l)
 	process_wake(t->loop->node);
 }
 
-/* True: there is a rest. */
+/* Process a batch of messages sent to the thread. Returns true if some remain. */
 static bool take_letters(struct thread *t)
 {
 	if (t->taken == NULL)
@@ -132,14 +131,13 @@ static void tick(struct thread *t)
 	run_at(t->loop, t->tick_us);
 }
 
-/* --- os/timer_queue.h
- * ------------------------------------------------------------------------------ */
+/* os/timer_queue.h */
 
 struct later {
-	struct queue link; /* in the loop's */
+	struct queue link; /* in loop->timer_queues */
 	struct uv_loop_s *loop;
 	uint64_t wait_ms;
-	struct queue calls; /* the next one is in front */
+	struct queue calls; /* pending timers, earliest first */
 };
 
 static uint64_t now_ms(const struct later *l)
@@ -200,8 +198,8 @@ static void call_due(const struct later *l)
 struct http_server {
 	struct node *node;
 	struct http_server_ops ops;
-	struct queue inbox; /* what the system has for it: struct knock */
-	uint64_t answered;  /* connection */
+	struct queue inbox; /* pending struct conn_event items */
+	uint64_t answered;  /* ID of the connection last responded to */
 };
 
 struct knock {
@@ -288,7 +286,7 @@ bool http_server_is_local(const struct http_server *s, uint64_t connection)
 {
 	(void)s;
 	(void)connection;
-	return true; /* all come through a balancer on the node's host */
+	return true; /* all clients connect through a load balancer on the node's host */
 }
 
 void http_server_close_idle(struct http_server *s)
@@ -319,7 +317,7 @@ void http_server_free(struct http_server *s)
 	free(s);
 }
 
-/* --- Turns ----------------------------------------------------------------------------------- */
+/* --- Loop iterations ------------------------------------------------------------------------- */
 
 void loop_run(struct node *node)
 {

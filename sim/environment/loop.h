@@ -1,30 +1,34 @@
-/* The loop of a simulated process's second thread, which serves HTTP clients: what
- * os/loop_thread.h, os/timer_queue.h and http/io/server.h promise to frontend/, on the world's
- * clock and events.
+/* Event loop of a simulated process's HTTP thread. Implements os/loop_thread.h, os/timer_queue.h
+ * and http/io/server.h for frontend/, using the simulator's clock and event queue.
  *
- * It runs when something came for it or is due, and never while its process is paused. */
+ * The loop runs when it has input or a timer is due, and never while its process is paused. */
 #ifndef SIM_ENVIRONMENT_LOOP_H
 #define SIM_ENVIRONMENT_LOOP_H
 
 #include "sim/world.h"
 
-/* The process's other loop, which libuv runs in production, passes for this one, too. */
+/* The simulator's replacement for libuv's event loop. One instance stands in for both the main loop
+ * and the HTTP thread's loop of a process. */
 struct uv_loop_s {
 	struct node *node;
-	struct thread *thread;    /* that it runs in */
-	struct http_server *http; /* on it */
-	struct queue laters;      /* of struct later */
-	int64_t due_us;           /* it runs then, by the world's clock; INT64_MAX: not planned */
+	struct thread *thread;    /* simulated thread that runs the loop */
+	struct http_server *http; /* HTTP server on this loop */
+	struct queue laters;      /* list of struct later */
+	int64_t due_us;           /* simulation time of the next iteration, or INT64_MAX if none */
 };
 
+/* Initialize the simulated HTTP event loop of node, with no iteration scheduled. */
 void loop_init(struct uv_loop_s *loop, struct node *node);
-/* EVENT_LOOP: a turn of it, unless it was planned for another time since. */
+/* Handle EVENT_LOOP: run one iteration of the node's HTTP loop, unless it has been rescheduled or
+ * the process is paused. */
 void loop_run(struct node *node);
-/* Its process goes on after a pause. */
+/* Reschedule the node's HTTP loop when its process resumes after a pause. */
 void loop_resume(struct node *node);
-/* A client's request came, or its connection ended. */
+/* Queue a connection event for the node's HTTP server and wake its loop. The event is a disconnect
+ * if closed is true, and a new request otherwise. */
 void loop_knock(struct node *node, uint64_t connection, bool gone);
-/* In a turn of the replica's loop: what the other thread sent. */
+/* Deliver the messages that the HTTP thread has sent to the replica. Call during an iteration of
+ * the replica's loop. */
 void loop_hear(struct node *node);
 
 #endif

@@ -11,16 +11,16 @@
 #include "sim/workloads/connection_flood.h"
 
 enum {
-	RTO_MIN_US = 30000,  /* a lost segment is sent again after this at the earliest */
-	DIAL_MIN_US = 50000, /* between two attempts to connect */
+	RTO_MIN_US = 30000,  /* minimum retransmission timeout */
+	DIAL_MIN_US = 50000, /* minimum delay between connection attempts */
 	DIAL_MAX_US = 500000,
-	DIAL_GIVE_UP_US = 1000000, /* a handshake that nobody answers */
-	CROWDED_US = 1000,         /* who waits at a crowded port looks again after this */
-	READ_MAX = 4096,           /* bytes that a read of a socket finds */
-	NARROW = 1000,             /* a link is full with a few of the small messages here */
-	RELAYED_PERCENT = 20,      /* of the pairs */
-	FIN_PERCENT = 75,          /* of a dead process's life lines: the others were not there */
-	RELAY = 200,               /* its address */
+	DIAL_GIVE_UP_US = 1000000, /* timeout for a handshake that gets no reply */
+	CROWDED_US = 1000,         /* polling interval while waiting at a flooded port */
+	READ_MAX = 4096,           /* maximum bytes per socket read */
+	NARROW = 1000,             /* backlog multiplier that lets a few small messages fill a link */
+	RELAYED_PERCENT = 20,      /* share of node pairs connected through a proxy */
+	FIN_PERCENT = 75,          /* chance that a dying process had a liveness connection */
+	RELAY = 200,               /* pseudo node index for the proxy's address */
 };
 
 struct network *network_new(struct world *w)
@@ -82,7 +82,8 @@ uint64_t stream_name(unsigned from, unsigned to, unsigned class)
 	return (uint64_t)from << 16 | (uint64_t)to << 8 | class;
 }
 
-/* Takes the packet, which leaves when it says that it is due. */
+/* Queue a packet for delivery and take ownership of it. p->due_us is the send time on entry and is
+ * replaced by the arrival time. */
 static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned to, unsigned class,
                         struct packet *p)
 {
@@ -93,7 +94,7 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
 	              prng_range(&net->random, 0, way->delay_us / 2);
 
 	if (way->loss > 0 && prng_range(&net->random, 0, 99) < way->loss) {
-		/* The stream behind a lost segment waits for it, whatever its class. */
+		/* A lost segment blocks all later data, regardless of traffic class. */
 		due += prng_range(&net->random, RTO_MIN_US, INT64_C(4) * RTO_MIN_US);
 		for (unsigned i = 0; i < CLASSES; i++) {
 			if (s->last_due_us[i] < due)
@@ -105,7 +106,7 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
 	if (due < s->last_due_us[class])
 		due = s->last_due_us[class];
 	if (p->type != PACKET_DATA) {
-		/* Both ends of a connection's life are ends of all its streams. */
+		/* Connection setup and teardown are ordered with respect to all traffic classes. */
 		for (unsigned i = 0; i < CLASSES; i++)
 			due = s->last_due_us[i] > due ? s->last_due_us[i] : due;
 		for (unsigned i = 0; i < CLASSES; i++)
@@ -133,7 +134,7 @@ static struct packet *packet_new(enum packet_type type, const uint8_t *bytes, si
 	return p;
 }
 
-/* ends: of a life line. */
+/* Queue a link event for node to. ends holds the addresses of a liveness connection, or is NULL. */
 static void give(struct world *w, unsigned to, unsigned from, enum input_type type, uint64_t epoch,
                  const struct link_ends *ends)
 {
@@ -145,7 +146,7 @@ static void give(struct world *w, unsigned to, unsigned from, enum input_type ty
 	              ends == NULL ? 0 : sizeof *ends);
 }
 
-/* The life line ends with the link, before or after it. */
+/* The liveness connection closes along with the link; the two events arrive in random order. */
 void end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin)
 {
 	struct end *e = &c->ends[end_of(node, peer)];
@@ -163,7 +164,7 @@ void end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, boo
 		give(w, node, peer, INPUT_DEAD, e->epoch, NULL);
 }
 
-/* Of this connection, as the system of the node names it. */
+/* Return the node's simulated socket address for this connection. */
 static uint64_t address_of(const struct conn *c, unsigned node)
 {
 	return (uint64_t)(node + 1) << 16 | (c->id & 0xFFFF);
@@ -194,7 +195,7 @@ bool broken_by_fin(struct network *net, unsigned a, unsigned b)
 	return pair_of(net, a, b)->relayed && prng_next(&net->random) & 1;
 }
 
-/* Where a message arrives. */
+/* Context for deliver_message(): the sender, receiver and connection epoch. */
 struct arrival {
 	struct world *w;
 	unsigned from;
@@ -218,7 +219,7 @@ static void arrive(void *arg, const uint8_t *bytes, size_t len)
 		process_input(to, INPUT_MESSAGE, at->from, at->epoch, bytes, len);
 }
 
-/* Bytes that are no frames: the connection is closed, as io/net does. */
+/* Close a connection that received invalid frames, as production code does. */
 static void misbehaved(struct world *w, struct conn *c, unsigned from, unsigned to)
 {
 	end_down(w, c, to, from, false);
@@ -272,7 +273,7 @@ void network_packet(struct world *w, uint64_t conn, uint64_t stream)
 	s = &c->streams[end_of(from, to)];
 	front = queue_front(&s->packets[class]);
 	if (way->cut > 0 || front == NULL)
-		return; /* healing looks again */
+		return; /* delivery is rescheduled when the partition heals */
 	if (w->now_us < way->healed_us) {
 		world_at(w, way->healed_us, EVENT_PACKET, conn, stream);
 		return;
@@ -295,8 +296,9 @@ static struct node *node_named(struct world *w, const char *name)
 	return NULL;
 }
 
-/* A message becomes bytes, and these arrive in pieces of any length: one stream for all classes,
- * because the sender's kernel takes them at once. A reset loses it from any byte on. */
+/* Queue a framed message as packets of random length. All traffic classes share one stream, because
+ * the sender's kernel accepts the bytes immediately. A reset can truncate the message at any
+ * byte. */
 static void push_pieces(struct world *w, struct conn *c, unsigned from, unsigned to,
                         const struct buf *wire, int64_t at_us)
 {
@@ -440,8 +442,8 @@ static void dial(struct world *w, unsigned a, unsigned b)
 	world_at(w, w->now_us + trips, EVENT_DIALLED, a, b);
 }
 
-/* The first word of a node to one that takes it for no member: the cluster module's channel byte
- * and the sum behind it are all that is looked at. */
+/* Deliver a node's first message to a peer that does not consider it a member. The peer only
+ * inspects the cluster channel byte and the checksum that follows. */
 static void speak_as_member(struct world *w, unsigned from, unsigned to)
 {
 	static const uint8_t channel = 'C';
@@ -455,7 +457,8 @@ static void speak_as_member(struct world *w, unsigned from, unsigned to)
 	buf_close(&word);
 }
 
-/* The higher node accepts and is up first; the lower one is when the last word arrives. */
+/* The node with the higher index accepts and is connected first. The other is connected when the
+ * final handshake packet arrives. */
 void network_dialled(struct world *w, unsigned a, unsigned b)
 {
 	struct network *net = w->net;
@@ -482,7 +485,7 @@ void network_dialled(struct world *w, unsigned a, unsigned b)
 	if (pair->conn != NULL) {
 		if (pair->conn->ends[0].up && pair->conn->ends[1].up)
 			return;
-		conn_break(w, a, b); /* the end that still believed in it learns now */
+		conn_break(w, a, b); /* notify the end that was still half-open */
 		conn_free(pair->conn);
 	}
 	c = calloc(1, sizeof *c);

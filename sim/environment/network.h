@@ -1,49 +1,85 @@
-/* The network between the nodes: one connection a pair, as io/net keeps it.
+/* Simulated network between nodes, with one connection per pair as in production.
  *
- * A connection is an ordered stream for each class of traffic in each direction. Faults delay
- * it, stall it as a lost segment does, hold it back (a silent cut: what was sent waits and
- * arrives after healing, unless the connection was given up meanwhile), or break it. Each side
- * learns of its end by itself: told by the peer, or after silence. */
+ * A connection has one ordered stream per traffic class in each direction. Faults can delay it,
+ * stall it as a lost TCP segment would, break it, or partition it silently. Data sent during a
+ * silent partition arrives after healing, unless the connection was closed meanwhile. Each side
+ * detects a disconnect independently, through a packet from the peer or an idle timeout. */
 #ifndef SIM_ENVIRONMENT_NETWORK_H
 #define SIM_ENVIRONMENT_NETWORK_H
 
 #include "sim/world.h"
 
+/* Create the network of a simulation run, with latencies derived from its seed. Free it with
+ * network_free(). */
 struct network *network_new(struct world *w);
+
+/* Free the network, its connections and all packets in flight. net may be NULL. */
 void network_free(struct network *net);
 
-/* Events. */
+/* Handle EVENT_PACKET: deliver the next packet of a stream on connection conn, if it is due and no
+ * partition blocks it. stream is a value from net_stream_id(). */
 void network_packet(struct world *w, uint64_t conn, uint64_t stream);
+
+/* Handle EVENT_DIALLED: complete or fail the connection attempt from node a to node b. */
 void network_dialled(struct world *w, unsigned a, unsigned b);
+
+/* Handle EVENT_NET: close idle connections, dial missing ones and schedule the next tick. */
 void network_tick(struct world *w);
 
-/* A node sends at this moment of the world. */
+/* Send a copy of a message to the node named to_name, at simulation time at_us. The message is
+ * dropped if there is no connection or its queue is full. */
 void network_send(struct node *from, const char *to_name, enum traffic traffic,
                   const uint8_t *bytes, size_t len, int64_t at_us);
-/* Bytes of normal messages to it that have not arrived, as if the link had not taken them. */
+/* Return the simulated send backlog toward the node named to_name: the bytes of TRAFFIC_NORMAL
+ * messages in flight, scaled up in runs that model links with little capacity. */
 size_t network_backlog(const struct node *from, const char *to_name);
 
-/* A node keeps a link to this one from now on, or no longer. */
+/* Set whether node maintains a link to peer. If keep is false, any existing connection is
+ * closed. */
 void network_keep(struct node *node, const char *peer, bool keep);
 
-/* A process ended. told: its kernel says goodbye to the peers. */
+/* Close the peer connections of a node whose process has exited. If notify is true, its kernel
+ * sends a FIN or a reset to each peer. */
 void network_gone(struct world *w, unsigned node, bool told);
 
-/* A node has taken a message in: its connection is not silent. */
+/* Reset a connection's idle timer after node has processed a message from node from. Ignored if
+ * epoch does not identify the current connection. */
 void network_heard(struct world *w, unsigned node, unsigned from, uint64_t epoch);
 
-/* Faults, counted: each begin needs its end. */
+/* Start (delta 1) or end (delta -1) a silent one-way partition between two nodes. Like the other
+ * network faults, partitions are counted, so each start needs a matching end. */
 void network_cut(struct world *w, unsigned from, unsigned to, int delta);
+
+/* Start (delta 1) or end (delta -1) a partition that breaks the connection between nodes a and b
+ * and rejects new ones immediately. */
 void network_noisy(struct world *w, unsigned a, unsigned b, int delta);
+
+/* Add delta_us to the one-way latency between two nodes. A negative value undoes the fault. */
 void network_slow(struct world *w, unsigned from, unsigned to, int64_t delta_us);
+
+/* Add percent to the one-way packet loss rate between two nodes; a negative value undoes the fault.
+ * Lost packets are retransmitted after a delay. */
 void network_loss(struct world *w, unsigned from, unsigned to, int percent);
+
+/* Start (delta 1) or stop (delta -1) corrupting a byte in 10% of the packets from one node to
+ * another. */
 void network_corrupt(struct world *w, unsigned from, unsigned to, int delta);
+
+/* Add delta_us to the maximum jitter from one node to another. Jitter reorders packets between
+ * traffic classes, but never within a class. */
 void network_reorder(struct world *w, unsigned from, unsigned to, int64_t delta_us);
+
+/* Start (delta 1) or stop (delta -1) duplicating 25% of the messages from one node to another. */
 void network_duplicate(struct world *w, unsigned from, unsigned to, int delta);
+
+/* Reset the connection between nodes a and b, if there is one. */
 void network_reset(struct world *w, unsigned a, unsigned b);
+
+/* Clear all faults in the network between nodes. */
 void network_heal(struct world *w);
 
-/* True when nothing disturbs either direction between the two. */
+/* Return true if nodes a and b maintain a link with no partition, added latency, loss or corruption
+ * in either direction. */
 bool network_clean(const struct world *w, unsigned a, unsigned b);
 
 #endif

@@ -1,9 +1,9 @@
-/* What goes wrong with connections, and how it heals. */
+/* Injection and healing of faults in the simulated network. */
 #include "sim/environment/network_internal.h"
 
 #include "sim/environment/member.h"
 
-/* What waited is sent again, after a while that grew with the outage. */
+/* Retransmit the packets held up by a partition, after a random delay that models TCP backoff. */
 static void resume(struct world *w, unsigned from, unsigned to)
 {
 	struct network *net = w->net;
@@ -71,7 +71,7 @@ void network_duplicate(struct world *w, unsigned from, unsigned to, int delta)
 	w->net->ways[from][to].duplicate += delta;
 }
 
-/* Both learn of it, one perhaps later than the other; what was on its way is lost. */
+/* Both nodes detect the reset, possibly at different times. Packets in flight are lost. */
 void network_reset(struct world *w, unsigned a, unsigned b)
 {
 	struct pair *pair = pair_of(w->net, a, b);

@@ -1,4 +1,4 @@
-/* What the network is made of; shared by network*.c only. */
+/* Data structures of the simulated network. Private to network*.c. */
 #ifndef SIM_ENVIRONMENT_NETWORK_INTERNAL_H
 #define SIM_ENVIRONMENT_NETWORK_INTERNAL_H
 
@@ -10,12 +10,14 @@
 enum {
 	CLASSES = TRAFFIC_BULK + 1,
 	RTO_MAX_US =
-	    1000000, /* after a long outage a segment is sent again at the latest after this */
+	    1000000, /* maximum retransmission delay after an outage */
 };
 
-/* FIN: an orderly end, which only the death of a process gives, or whoever stands between. */
+/* Types of simulated packet. PACKET_UP completes the handshake. PACKET_FIN is an orderly close,
+ * which only a process exit or a proxy produces. */
 enum packet_type { PACKET_DATA, PACKET_UP, PACKET_FIN, PACKET_RESET };
 
+/* A packet in flight between two simulated nodes. It arrives no earlier than due_us. */
 struct packet {
 	struct queue link;
 	enum packet_type type;
@@ -24,86 +26,94 @@ struct packet {
 	uint8_t bytes[];
 };
 
-/* One direction of a connection. */
+/* One direction of a simulated connection, with a FIFO packet queue per traffic class. */
 struct stream {
 	struct queue packets[CLASSES];
 	int64_t last_due_us[CLASSES];
-	size_t n;     /* packets waiting */
-	size_t bytes; /* of normal messages among them */
+	size_t n;     /* number of queued packets */
+	size_t bytes; /* queued bytes of TRAFFIC_NORMAL messages */
 };
 
-/* One end of a connection. */
+/* The state of a simulated connection as seen by one of its two nodes. */
 struct end {
 	bool up;
 	uint64_t epoch;
 	int64_t heard_us;
-	bool gone; /* its process ended */
+	bool gone; /* the node's process has exited */
 };
 
+/* A simulated TCP connection between two nodes. In each array, element 0 belongs to the node with
+ * the lower index. */
 struct conn {
 	uint64_t id;
 	bool framed;              /* packets are pieces of a byte stream, not whole messages */
-	struct framing wires[2];  /* framed: of the lower node, of the higher node */
-	struct end ends[2];       /* lower node, higher node */
-	struct stream streams[2]; /* sent by the lower node, by the higher node */
+	struct framing wires[2];  /* used only if framed is true */
+	struct end ends[2];
+	struct stream streams[2]; /* indexed by sender */
 };
 
-/* What is between two nodes: at most one connection that both know, and perhaps an older one
- * that one of them still believes in. */
+/* Connection and dialing state for a pair of simulated nodes. They share at most one established
+ * connection, although one node may still consider an older one open. */
 struct pair {
-	struct conn *conn; /* newest; NULL: none */
-	bool dialling;     /* a handshake is under way */
-	bool dial_spoiled; /* ... and something was cut meanwhile */
-	int64_t dial_us;   /* earliest next attempt */
-	int noisy;         /* connections break at once */
-	bool relayed;      /* by somebody between them, whose ends they see */
+	struct conn *conn; /* latest connection, or NULL */
+	bool dialling;     /* a handshake is in progress */
+	bool dial_spoiled; /* a partition occurred during the handshake */
+	int64_t dial_us;   /* earliest time of the next connection attempt */
+	int noisy;         /* active faults that break connections immediately */
+	bool relayed;      /* the nodes connect through a proxy and see its address */
 };
 
-/* The wire in one direction. */
+/* Latency and active faults of the one-way network path between two simulated nodes. */
 struct way {
 	int cut;
 	int64_t delay_us;
 	int64_t slow_us;
-	int loss; /* percent of packets that need a second sending */
+	int loss; /* percentage of packets that need retransmission */
 	int corrupt;
 	int duplicate;
-	int64_t reorder_us; /* a class may be later than the others by up to this */
-	int64_t healed_us;  /* nothing arrives before this: the retransmission is awaited */
+	int64_t reorder_us; /* maximum delay of one traffic class relative to the others */
+	int64_t healed_us;  /* retransmission time after healing; nothing arrives earlier */
 };
 
+/* The simulated network that connects the nodes of one run. */
 struct network {
 	struct prng random;
 	struct pair pairs[SIM_NODES_MAX][SIM_NODES_MAX]; /* [lower][higher] */
 	struct way ways[SIM_NODES_MAX][SIM_NODES_MAX];   /* [from][to] */
 	uint64_t n_conns;
-	unsigned narrow; /* a byte that waits counts as so many: links that are soon full */
+	unsigned narrow; /* multiplier for queued bytes, to model links that fill quickly */
 };
 
+/* Return the connection state for two distinct nodes, given in either order. */
 static inline struct pair *pair_of(struct network *net, unsigned a, unsigned b)
 {
 	assert(a != b);
 	return a < b ? &net->pairs[a][b] : &net->pairs[b][a];
 }
 
-/* Which end of their connection node a is. */
+/* Return the index (0 or 1) of node a's end of its connection to node b. */
 static inline unsigned end_of(unsigned a, unsigned b)
 {
 	return a < b ? 0 : 1;
 }
 
-/* Lose all that is under way in it. */
+/* Discard all packets in flight on the stream. */
 void stream_clear(struct stream *s);
-/* Names a stream in an event: the pair, the direction, the class. */
+/* Encode a sender, receiver and traffic class as the stream argument of EVENT_PACKET. */
 uint64_t stream_name(unsigned from, unsigned to, unsigned class);
-/* An end learns that its connection is gone; fin: in good order. */
+/* Mark node's end of the connection as closed and notify its process. If fin is true, the process
+ * also sees an orderly close of the liveness connection. */
 void end_down(struct world *w, struct conn *c, unsigned node, unsigned peer, bool fin);
-/* Node a has given up its end: what it sent before may still arrive. */
+/* Send a FIN (if fin is true) or a reset from node a to node b. Data that a sent earlier may still
+ * arrive. */
 void say_goodbye(struct world *w, struct conn *c, unsigned a, unsigned b, bool fin);
-/* How a connection ends that the two did not end: in good order where it is relayed, at times. */
+/* Decide at random whether a connection broken by a fault ends with a FIN rather than a reset. That
+ * can only happen if nodes a and b connect through a proxy. */
 bool broken_by_fin(struct network *net, unsigned a, unsigned b);
-/* Both ends learn at once. */
+/* Break the connection between nodes a and b: discard packets in flight and notify both ends
+ * immediately. */
 void conn_break(struct world *w, unsigned a, unsigned b);
-/* Nothing keeps the two from connecting. */
+/* Return true if no partition prevents nodes a and b from connecting. */
 bool passable(const struct world *w, unsigned a, unsigned b);
 
 #endif

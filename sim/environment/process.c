@@ -16,9 +16,9 @@
 #include "sim/workloads/reader.h"
 
 enum {
-	RESTART_MIN_US = 50000,   /* a supervisor starts it again no sooner ... */
-	RESTART_MAX_US = 3000000, /* ... and no later than this */
-	HAND_OVER_US = 1000000,   /* a stop in good order waits so long for the hand-over */
+	RESTART_MIN_US = 50000,   /* minimum delay before the supervisor restarts a process */
+	RESTART_MAX_US = 3000000, /* maximum restart delay */
+	HAND_OVER_US = 1000000,   /* wait for leadership transfer at shutdown */
 };
 
 int64_t process_now(const struct node *node)
@@ -44,9 +44,10 @@ bool process_effect(struct node *node)
 	return true;
 }
 
-/* --- Start --------------------------------------------------------------------------- */
+/* --- Startup --------------------------------------------------------------------------------- */
 
-/* As node/main.c does: the boot counter grows, durably, before anything else happens. */
+/* Load or create the node's identity. As in node/main.c, the boot counter is incremented and
+ * persisted before anything else happens. */
 static enum status load_identity(struct node *node, struct identity *id)
 {
 	const struct disk_image *m = &node->disk.image;
@@ -70,7 +71,7 @@ static enum status load_identity(struct node *node, struct identity *id)
 	return ST_OK;
 }
 
-/* Its directory is moved aside: it comes back as a new, empty incarnation. */
+/* Discard the node's data directory, so that it restarts as a new, empty incarnation. */
 static void empty(struct node *node)
 {
 	disk_wipe(&node->disk);
@@ -78,7 +79,8 @@ static void empty(struct node *node)
 	node->removed = false;
 }
 
-/* It refuses to start from this disk, each time, until an operator comes. */
+/* A corrupt disk makes every start fail until an operator intervenes. Simulate that intervention by
+ * scheduling a restart with an empty data directory. */
 static void damaged(struct node *node, const char *why)
 {
 	world_tell(node->world, node, "fatal", "it cannot start: %s", why);
@@ -121,7 +123,7 @@ static void reset_process(struct node *node)
 	node->untrusted_clock = node->clock.drift_ppm > 5000 || node->clock.drift_ppm < -5000;
 }
 
-/* Links to these are kept from the beginning. */
+/* Return the bitmask of the peers to which the node maintains links from startup. */
 static unsigned expected(const struct node *node)
 {
 	const struct world *w = node->world;
@@ -133,7 +135,8 @@ static unsigned expected(const struct node *node)
 	return mask & ~(1U << node->at);
 }
 
-/* An operator holds it back, or it has an earlier release: until it starts again. */
+/* Return true if the node is limited to the first state version until its next restart, because it
+ * runs an older release or an operator has pinned the version. */
 static bool is_held(const struct node *node)
 {
 	return node->older || (node->world->plan.held == node->at + 1 && node->life < 2);
@@ -144,7 +147,8 @@ static void port_said(void *arg, struct port_reply *reply)
 	readers_told(arg, reply);
 }
 
-/* What clients use of it. */
+/* Create the node's client-facing interfaces: the store client, IPC and, if the plan enables MCP,
+ * the gateway. */
 static void open_ports(struct node *node)
 {
 	const struct port_ops port = {.arg = node, .reply = port_said};
@@ -187,7 +191,8 @@ void process_start(struct node *node)
 	world_tell(w, node, "start", "boot %llu, log %llu..%llu", (unsigned long long)id.boot,
 	           (unsigned long long)node->disk.image.start,
 	           (unsigned long long)(node->disk.image.start + node->disk.image.n - 1));
-	/* There is but one version: the next release, which takes another one, is made up. */
+	/* Only one state version exists, so simulate a future release that supports a second
+	 * one. */
 	node->takes = is_held(node) ? STATE_VERSION_FIRST : STATE_VERSION_FIRST + 1;
 	node->config.cluster.state_takes = node->takes;
 	st = core_new(&node->config, &ops, &id, &disks, &fault, &node->core);
@@ -200,11 +205,11 @@ void process_start(struct node *node)
 	check_started(node);
 	st = core_start(node->core, &why);
 	if (st != ST_OK && check_refused_start(node))
-		st = ST_UNSUPPORTED; /* as node/main.c: nothing is damaged, nothing set aside */
+		st = ST_UNSUPPORTED; /* as in node/main.c: not corrupt, so keep the data */
 	if (st == ST_CORRUPT && !disk_rotten(&node->disk))
 		world_fail(w, CHECK_START, "%s cannot load its log: %s", node->name, why);
 	if (st == ST_OK)
-		node->disk.chunks.lost = false; /* nothing that counts */
+		node->disk.chunks.lost = false; /* no required chunk was lost */
 	if (st == ST_OK)
 		process_wake(node);
 	else
@@ -216,7 +221,7 @@ void process_start_in(struct node *node, int64_t us)
 	world_at(node->world, node->world->now_us + us, EVENT_START, node->at, node->life);
 }
 
-/* --- Turns --------------------------------------------------------------------------- */
+/* --- Event loop ------------------------------------------------------------------------------ */
 
 void process_wake_at(struct node *node, int64_t world_us)
 {
@@ -307,8 +312,8 @@ static void take_input(struct node *node, const struct input *in)
 	}
 }
 
-/* The turn took its time, for strangers or for a pause in the middle of it: the node is away until
- * its time has caught up. */
+/* If the iteration consumed time, because of a connection flood or an injected stall, keep the node
+ * stalled until the simulation clock catches up. */
 static void catch_up(struct node *node, int64_t crowd_us)
 {
 	int64_t away_us = node->ahead_us;
@@ -334,7 +339,7 @@ static void plan_turn(struct node *node, int64_t own_us)
 
 	if (wait_us < 0)
 		wait_us = 0;
-	/* As the loop in io/: whole milliseconds, rounded up. */
+	/* Round up to whole milliseconds, as the production event loop does. */
 	wait_us = (wait_us + 999) / 1000 * 1000;
 	process_wake_at(node, wait_us == 0 ? now_us + SIM_TURN_MAX_US
 	                                   : clock_world(node, own_now_us + wait_us));
@@ -344,7 +349,7 @@ static void plan_turn(struct node *node, int64_t own_us)
 		process_wake(node);
 }
 
-/* It died or has to stop in this turn. */
+/* Clean up after a crash or a fatal error, and schedule the restart. */
 static void after_life(struct node *node)
 {
 	struct world *w = node->world;
@@ -355,7 +360,7 @@ static void after_life(struct node *node)
 	process_die(node, true, node->dead);
 	if (reset)
 		empty(node);
-	/* A supervisor may know that it need not start again, or not. */
+	/* A supervisor may or may not restart a node that was removed from the cluster. */
 	if (node->removed && prng_next(&w->random) & 1)
 		return;
 	process_start_in(node, prng_range(&w->random, RESTART_MIN_US, RESTART_MAX_US));
@@ -369,7 +374,7 @@ void process_stepped(struct node *node)
 		node->ahead_us = 0;
 		after_life(node);
 	} else if (node->ahead_us > 0) {
-		process_wake(node); /* and finds itself late */
+		process_wake(node); /* the next iteration accounts for the stall */
 	}
 }
 
@@ -409,7 +414,7 @@ void process_turn(struct node *node)
 		plan_turn(node, due_us);
 }
 
-/* --- Ends ---------------------------------------------------------------------------- */
+/* --- Exit, pause and resume ------------------------------------------------------------------ */
 
 static void on_closed(void *arg)
 {
@@ -430,7 +435,7 @@ void process_die(struct node *node, bool told, bool torn)
 	disk_power_off(&node->disk, torn);
 	core_close(node->core, on_closed, node);
 	assert(node->closed);
-	node->dead = !node->leaves; /* its clients are told */
+	node->dead = !node->leaves; /* a graceful shutdown still notifies clients */
 	endpoint_close(node);
 	node->dead = true;
 	port_free(node->port);
@@ -495,7 +500,7 @@ void process_pause(struct node *node)
 	node->asleep_us = 0;
 }
 
-/* The loop's timer counts CLOCK_MONOTONIC, which stands still in suspend. */
+/* The event loop timer uses CLOCK_MONOTONIC, which does not advance during suspend. */
 void process_suspend(struct node *node)
 {
 	const int64_t turn_us = node->world->turns[node->at].at_us;

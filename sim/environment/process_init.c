@@ -1,9 +1,10 @@
-/* What a simulated machine is when it is new: its settings, clock and empty disk. */
+/* Initial state of a simulated machine: its settings, its clock and an empty disk. */
 #include <string.h>
 
 #include "sim/environment/process.h"
 
-/* One of three was started to join, with a vote or without; the others wait for an order. */
+/* Configure a node that is not an initial member. One in three joins automatically, as a voter or a
+ * standby; the others wait for an operator command. */
 static void configure_standby(struct node *node)
 {
 	static const enum join_wish wishes[] = {JOIN_NO, JOIN_NO,      JOIN_NO,
@@ -27,7 +28,7 @@ static void configure(struct world *w, struct node *node, struct prng *p)
 	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
 	node->config.reads_by_lease = prng_next(p) % 5 == 0;
 	node->config.request_timeout_us = 5000000;
-	if (election != 250) { /* in two worlds of five the members compare their states */
+	if (election != 250) { /* enable consistency checks in two out of five runs */
 		node->config.audit_us = 2000000;
 		node->config.scrub_us = 20000000;
 	}
@@ -41,18 +42,18 @@ static void configure(struct world *w, struct node *node, struct prng *p)
 	c->lease_guard_us = 10000;
 	c->promise_max_us = 2000000;
 	c->standby_after_us = prng_next(p) % 4 == 0 ? 0 : prng_range(p, 1000000, 5000000);
-	if (prng_next(p) % 3 == 0) /* chunks travel in many pieces */
+	if (prng_next(p) % 3 == 0) /* split snapshot chunks into many blocks */
 		node->config.block_bytes = (uint32_t)prng_range(p, 1000, 8000);
 	for (unsigned i = 0; i < w->plan.nodes; i++)
 		(void)snprintf(c->expected[i], NODE_NAME_MAX, "erlmcp@n%u", i + 1);
-	if (node->at >= w->plan.nodes) /* a standby expects itself, too: nobody else does */
+	if (node->at >= w->plan.nodes) /* an extra node appears only in its own seed list */
 		configure_standby(node);
 }
 
 void process_init(struct world *w, unsigned at)
 {
 	struct node *node = &w->nodes[at];
-	/* The same configuration on every node. */
+	/* All nodes draw from identical random streams, so they get the same configuration. */
 	struct prng shared = world_stream(w->plan.seed, 3);
 	int64_t latency_us;
 

@@ -108,7 +108,7 @@ static void tell_event(struct node *node, const struct core_event *ev)
 	case CORE_MAJORITY:
 	case CORE_PAUSED:
 	case CORE_VOTE:
-		break; /* said elsewhere: by the states, the world, and the disk */
+		break; /* already traced by state changes, the simulator and the disk */
 	case CORE_TRACE:
 		if (ev->level <= 2 || w->options.messages)
 			world_tell(w, node, "note", "%s", ev->text);
@@ -183,7 +183,8 @@ static void disk_committed(void *arg, raft_index index, struct disk_mark *ret)
 	check_committed(arg, index, ret);
 }
 
-/* Chunks of its own snapshots and fetched ones are counted apart. */
+/* Crash injection point for snapshot chunk I/O, with separate countdowns for local and fetched
+ * snapshots. Returns false if the process has crashed. */
 static bool chunk_asked(void *arg, uint64_t tag, bool lost_power)
 {
 	struct node *node = arg;

@@ -1,13 +1,19 @@
-/* What a process gets from its simulated operating system, and what it tells. */
+/* Callbacks that connect a replica to its simulated operating system and pass its events to the
+ * trace and the checkers. */
 #ifndef SIM_ENVIRONMENT_SYSTEM_H
 #define SIM_ENVIRONMENT_SYSTEM_H
 
 #include "sim/world.h"
 
-/* A node that says this when it stops is no member any more. */
+/* Return true if a node's shutdown reason indicates that it was removed from the cluster. */
 bool system_says_removed(const char *why);
 
+/* Return the callbacks that give the node's replica a simulated clock, random source, network and
+ * identity file. */
 struct core_ops system_core(struct node *node);
+
+/* Return the callbacks through which the node's simulated disk triggers faults, wakes the process
+ * and notifies the checkers. */
 struct disk_ops system_disk(struct node *node);
 
 #endif

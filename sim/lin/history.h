@@ -1,12 +1,12 @@
-/* What clients asked and were told: the input of the linearizability checker.
+/* History of client operations: the input of the linearizability checker.
  *
- * A history is a list of events in the order in which they happened: a process invokes an
- * operation, and later it is told ok, fail (it certainly did not happen) or info (it may have
- * happened, or may still happen). The order of the events counts; their times are for people.
- * It is built in memory by the simulator, or read from JSON lines: doc/protocol/history.md.
+ * A history is a chronological list of events. A client process invokes an operation, which later
+ * completes as ok, fail (it definitely had no effect) or info (it may have taken effect, or still
+ * may). The checker uses only the order of events; timestamps are for display. Histories are built
+ * in memory by the simulator or read from JSON Lines (see doc/protocol/history.md).
  *
- * Keys, values and processes are symbols: numbers for JSON texts. Symbol 0 is null, the value
- * of a key that is absent. */
+ * Keys, values and process IDs are interned as symbols: integers that stand for JSON texts. Symbol
+ * 0 is null, the value of an absent key. */
 #ifndef LIN_HISTORY_H
 #define LIN_HISTORY_H
 
@@ -16,96 +16,110 @@
 
 #include "base/status.h"
 
-/* The position of an event that never came. */
+/* Event position that stands for an event that never occurred, such as a missing response. */
 #define HISTORY_NEVER UINT32_MAX
 
 #define HISTORY_NULL 0
 
 enum history_f {
-	HISTORY_READ,   /* value: what was read */
-	HISTORY_WRITE,  /* value: what was written */
-	HISTORY_CAS,    /* took effect only where the key had `expected` */
-	HISTORY_CREATE, /* took effect only where the key was absent */
-	HISTORY_DELETE, /* the key is absent afterwards, whatever it was */
+	HISTORY_READ,   /* returned `value` */
+	HISTORY_WRITE,  /* sets the key to `value` */
+	HISTORY_CAS,    /* compare-and-set: writes only if the key holds `expected` */
+	HISTORY_CREATE, /* writes only if the key is absent */
+	HISTORY_DELETE, /* removes the key unconditionally */
 	HISTORY_FS,
 };
 
 enum history_outcome {
-	HISTORY_INFO, /* unknown, or it never returned */
+	HISTORY_INFO, /* the outcome is unknown, or there was no response */
 	HISTORY_OK,
 	HISTORY_FAIL,
 };
 
+/* One client operation in a history, with its invocation and its response. Symbols are interned
+ * JSON values; see history_intern(). */
 struct history_op {
 	enum history_f f;
 	enum history_outcome outcome;
-	uint32_t process;    /* symbol */
-	uint32_t key;        /* symbol */
-	uint32_t value;      /* symbol: read or written; null for a delete */
-	uint32_t expected;   /* symbol: of a cas */
-	uint32_t invoked;    /* position of its first event in the history */
-	uint32_t returned;   /* position of its answer; HISTORY_NEVER: none came */
-	int64_t invoke_time; /* as given, unit and zero are the writer's */
-	int64_t return_time; /* 0 without an answer */
+	uint32_t process;    /* symbol of the client process */
+	uint32_t key;        /* symbol of the key */
+	uint32_t value;      /* symbol of the value read or written; null for a delete */
+	uint32_t expected;   /* symbol of the value that a CAS expects */
+	uint32_t invoked;    /* position of the invocation event */
+	uint32_t returned;   /* position of the response event, or HISTORY_NEVER */
+	int64_t invoke_time; /* unit and origin are chosen by the history's producer */
+	int64_t return_time; /* 0 if there was no response */
 };
 
+/* An interned JSON value that a history uses as a key, a value or a process ID. */
 struct history_symbol {
-	char *text;    /* JSON; owned */
-	uint32_t next; /* in the bucket; 0 ends it */
-	uint32_t open; /* the operation that this process waits for, plus one; 0: none */
+	char *text;    /* JSON encoding; owned */
+	uint32_t next; /* next symbol in the hash bucket, or 0 */
+	uint32_t open; /* index + 1 of this process's pending operation, or 0 */
 };
 
+/* The client operations to be checked for linearizability, and the table of interned values
+ * (symbols) they refer to. */
 struct history {
 	struct history_op *ops;         /* owned, in order of invocation */
-	size_t n_ops;                   /* operations begun */
-	size_t cap_ops;                 /* room for so many */
-	struct history_symbol *symbols; /* owned; [0] is null */
-	size_t n_symbols;               /* symbols known, null included */
-	size_t cap_symbols;             /* room for so many */
-	uint32_t *buckets;              /* owned: symbols by hash of their text */
+	size_t n_ops;                   /* number of operations invoked */
+	size_t cap_ops;                 /* capacity of ops */
+	struct history_symbol *symbols; /* owned; symbol 0 is JSON null */
+	size_t n_symbols;               /* number of symbols, including null */
+	size_t cap_symbols;             /* capacity of symbols */
+	uint32_t *buckets;              /* hash table from JSON text to symbol; owned */
 	size_t n_buckets;               /* a power of two */
-	uint32_t position;              /* of the next event */
-	int64_t time;                   /* of the last event */
+	uint32_t position;              /* position of the next event */
+	int64_t time;                   /* timestamp of the latest event */
 };
 
-/* The name of an operation as in the JSON lines; static. */
+/* Return the name of an operation type as it appears in a history file ("read", "cas", ...). The
+ * string is static. */
 const char *history_f_name(enum history_f f);
 
+/* Initialize an empty history, to be released with history_close(). Returns ST_NOMEM if allocation
+ * fails. */
 CHECKED enum status history_init(struct history *h);
 
-/* Works on a zeroed history and twice. */
+/* Free the history's memory. Safe to call on a zeroed or already closed history. */
 void history_close(struct history *h);
 
-/* The symbol of a JSON text (copies it). The caller writes equal values as equal texts. */
+/* Intern a copy of a JSON text and store its symbol in *ret. Texts are compared bytewise, so equal
+ * values must be encoded identically. Returns ST_OK, ST_NOMEM, or ST_LIMIT if the symbol table is
+ * full. */
 CHECKED enum status history_symbol(struct history *h, const char *json, uint32_t *ret);
 
-/* The symbol of an integer. */
+/* Intern an integer and store its symbol in *ret. Fails like history_intern(). */
 CHECKED enum status history_integer(struct history *h, int64_t value, uint32_t *ret);
 
-/* The JSON text of a symbol; valid until the history is closed. */
+/* Return the JSON text of an interned symbol. The string is valid until the history is closed. */
 const char *history_text(const struct history *h, uint32_t symbol);
 
-/* An operation begins: op's f, process, key, value and expected are read. ST_BUSY while the
- * process waits for another one; ST_INVALID for a time before the last event's or a write or
- * create of null; ST_LIMIT beyond HISTORY_OPS_MAX. */
+/* Record the invocation of an operation, using the type, process, key, value and expected fields of
+ * op.
+ *
+ * Returns ST_BUSY if the process already has a pending operation, ST_INVALID if `time` precedes the
+ * latest event or a write or create has a null value, and ST_LIMIT beyond HISTORY_OPS_MAX
+ * operations. */
 CHECKED enum status history_invoke(struct history *h, const struct history_op *op, int64_t time);
 
-/* The process is told what became of its operation; value counts for a read that is ok.
- * ST_NOT_FOUND when it waits for none, ST_INVALID for a time before the last event's. */
+/* Record the response to the pending operation of `process`. `value` is used only for a successful
+ * read. Returns ST_NOT_FOUND if no operation is pending, and ST_INVALID if `time` precedes the
+ * latest event. */
 CHECKED enum status history_return(struct history *h, uint32_t process,
                                    enum history_outcome outcome, uint32_t value, int64_t time);
 
-/* Take one event as JSON (not NUL-terminated). On failure fault says what is wrong with it and
- * the history is as before. */
+/* Parse one JSON event and append it to the history. `line` need not be NUL-terminated. On failure,
+ * *fault describes the error and no event is added. */
 CHECKED enum status history_line(struct history *h, const char *line, size_t len,
                                  struct fault *fault);
 
-/* Read events to the end of the file; *ret_line counts the lines, on failure it is the wrong
- * one's number. */
+/* Append all events from a JSON Lines file to the history. *ret_line receives the number of lines
+ * read. On failure, that is the number of the offending line, and *fault describes the error. */
 CHECKED enum status history_load(struct history *h, FILE *file, struct fault *fault,
                                  size_t *ret_line);
 
-/* Write the history as JSON lines; ST_IO when the file failed. */
+/* Write the history to `file` as JSON Lines. Returns ST_OK, ST_NOMEM, or ST_IO on a write error. */
 CHECKED enum status history_save(const struct history *h, FILE *file);
 
 #endif

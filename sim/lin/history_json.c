@@ -1,4 +1,4 @@
-/* Histories as JSON lines, in and out: doc/protocol/history.md. */
+/* Reading and writing histories as JSON Lines. See doc/protocol/history.md for the format. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -24,10 +24,10 @@ static const enum history_outcome outcomes[] = {
     [EVENT_INFO] = HISTORY_INFO,
 };
 
-/* One event with its names looked up. */
+/* A parsed history event, with its values interned. */
 struct event {
 	enum event_type type;
-	struct history_op op; /* f, process, key, value, expected */
+	struct history_op op; /* only type, process, key, value and expected are set */
 	int64_t time;
 };
 
@@ -39,7 +39,8 @@ static enum status wrong(struct fault *fault, enum status st, const char *what)
 	return st;
 }
 
-/* An integer or a text; null only where a value may be absent. */
+/* Intern a JSON integer or string. A missing value or null yields HISTORY_NULL; any other type is
+ * ST_MALFORMED. */
 static enum status symbol_of(struct history *h, const json_t *value, uint32_t *ret)
 {
 	enum status st;
@@ -74,7 +75,7 @@ static enum status name_of(struct history *h, const json_t *object, const char *
 	return ST_OK;
 }
 
-/* Which of the names is it? n when none. */
+/* Return the index i for which name(i) equals the JSON string `value`, or n if there is none. */
 static unsigned one_of(const json_t *value, const char *(*name)(unsigned i), unsigned n)
 {
 	const char *text = json_string_value(value);
@@ -102,7 +103,7 @@ static enum status values_of(struct history *h, const json_t *object, struct eve
 	enum status st;
 
 	if (e->op.f == HISTORY_CAS) {
-		/* The answer need not repeat what was asked. */
+		/* A response need not repeat the arguments of the invocation. */
 		if (e->type != EVENT_INVOKE)
 			return ST_OK;
 		if (json_array_size(value) != 2)
@@ -146,7 +147,7 @@ static enum status event_of(struct history *h, const json_t *object, struct faul
 	return st;
 }
 
-/* Does the answer belong to what the process asked? */
+/* Return true if the response `op` has the same type and key as its process's pending operation. */
 static bool answers(const struct history *h, const struct history_op *op)
 {
 	uint32_t open = h->symbols[op->process].open;
@@ -214,7 +215,7 @@ enum status history_load(struct history *h, FILE *file, struct fault *fault, siz
 
 /* --- Writing --------------------------------------------------------------------------- */
 
-/* An event of an operation, with what is needed to sort it. */
+/* An invocation or response event to be written, sortable by its position in the history. */
 struct saved {
 	uint32_t position;
 	uint32_t op;

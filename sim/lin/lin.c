@@ -8,7 +8,7 @@
 #include "lin/search.h"
 #include "lin/shrink.h"
 
-/* One key's share of the history. */
+/* The operations of a history that apply to one key. */
 struct share {
 	struct lin_op *ops;
 	size_t n;
@@ -41,8 +41,8 @@ static struct lin_op lin_op_of(const struct history_op *op, uint32_t origin)
 	return l;
 }
 
-/* The operations, one key's behind another's; next[key] is where the key's begin, and ends as
- * where they end. */
+/* Copy the relevant operations into `ops`, grouped by key (a counting sort). `next` must be zeroed;
+ * on return, next[key] is the end offset of that key's group. */
 static void deal(const struct history *h, struct lin_op *ops, size_t *next)
 {
 	size_t at = 0;
@@ -61,7 +61,8 @@ static void deal(const struct history *h, struct lin_op *ops, size_t *next)
 	}
 }
 
-/* Keep the explanation when it is the shortest so far. */
+/* Shrink the operations of a non-linearizable key, and store them in r if they are the smallest
+ * counterexample so far. */
 static enum status explain(struct lin_result *r, const struct share *share)
 {
 	struct lin_op *ops = malloc((share->n + 1) * sizeof *ops);

@@ -1,9 +1,10 @@
-/* Is a history linearizable? Could each operation have taken effect at one moment between its
- * call and its answer, on one register per key, in one order that explains every answer?
+/* Linearizability checker for one register per key. A history is linearizable if each operation can
+ * be assigned an instant between its invocation and its response, such that the resulting order is
+ * consistent with every response.
  *
- * Keys are independent (linearizability is local), so each is searched for itself; a search
- * that uses up its steps says "undecided", never "ok". What is violated is shrunk to a few
- * operations that no order explains, whatever else happened. */
+ * Linearizability is a local property, so keys are checked independently. A search that exhausts
+ * its step budget reports "undecided", never "ok". A violation is shrunk to a small counterexample
+ * that has no valid order regardless of the other operations. */
 #ifndef LIN_LIN_H
 #define LIN_LIN_H
 
@@ -15,21 +16,23 @@
 
 enum lin_verdict { LIN_OK, LIN_VIOLATED, LIN_UNDECIDED };
 
+/* Result of a linearizability check, with a counterexample if it found a violation. */
 struct lin_result {
-	enum lin_verdict verdict; /* violated before undecided before ok */
-	size_t n_keys;            /* keys in the history */
-	size_t n_violated;        /* of them certainly not linearizable */
-	size_t n_undecided;       /* of them not decided within the budget */
-	uint64_t steps;           /* taken in all, shrinking left out */
-	uint32_t key;             /* symbol of the clearest violation */
-	uint32_t *shown;          /* owned: its operations, as places in the history's ops */
-	size_t n_shown;           /* how many; 0 unless violated */
+	enum lin_verdict verdict; /* worst over all keys: violated, undecided, then ok */
+	size_t n_keys;            /* keys checked */
+	size_t n_violated;        /* keys proven not to be linearizable */
+	size_t n_undecided;       /* keys not decided within the budget */
+	uint64_t steps;           /* total search steps, excluding shrinking */
+	uint32_t key;             /* symbol of the key with the smallest counterexample */
+	uint32_t *shown;          /* indexes into history.ops; owned */
+	size_t n_shown;           /* 0 unless the verdict is LIN_VIOLATED */
 };
 
-/* Search all keys with at most so many steps together. ST_NOMEM leaves *ret untouched. */
+/* Check a history for linearizability, using at most `budget` search steps across all keys. On
+ * success, the caller releases *ret with lin_result_close(). On ST_NOMEM, *ret is unchanged. */
 CHECKED enum status lin_check(const struct history *h, uint64_t budget, struct lin_result *ret);
 
-/* Works on a zeroed result and twice. */
+/* Free the result's counterexample. Safe to call on a zeroed or already closed result. */
 void lin_result_close(struct lin_result *r);
 
 #endif

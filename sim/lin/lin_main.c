@@ -1,7 +1,8 @@
-/* lincheck: is the history in this file linearizable?
+/* lincheck: check a recorded history for linearizability.
  *
- * Reads JSON lines (doc/protocol/history.md) from a file or standard input. Exit codes: 0 ok,
- * 1 violated, 2 undecided within the budget of steps, 64 usage, 65 not a history, 70 failed. */
+ * Reads JSON Lines (doc/protocol/history.md) from a file or standard input. Exit codes: 0
+ * linearizable, 1 violation, 2 undecided within the step budget, 64 usage error, 65 invalid input,
+ * 70 internal error. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

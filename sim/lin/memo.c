@@ -36,7 +36,7 @@ static size_t hash_of(const uint64_t *record, size_t words)
 	return (size_t)hash;
 }
 
-/* Where the record is, or the free place where it belongs. */
+/* Return the slot that holds `record`, or the empty slot where it would be inserted. */
 static size_t place_of(const struct memo *m, const uint64_t *record)
 {
 	size_t at = hash_of(record, m->words) & (m->n_places - 1);

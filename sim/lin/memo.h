@@ -1,4 +1,4 @@
-/* Configurations that the search has been in: a hash set of records of a fixed size. */
+/* Memoization of the states that the linearizability search has visited. */
 #ifndef LIN_MEMO_H
 #define LIN_MEMO_H
 
@@ -8,22 +8,27 @@
 
 #include "base/status.h"
 
+/* Hash set of fixed-size records, with linear probing. Each record encodes one visited search
+ * state. */
 struct memo {
-	uint64_t *records;  /* owned, one behind another */
-	uint32_t *places;   /* owned: record's number plus one, by hash; 0: free */
-	size_t words;       /* of one record */
-	size_t n;           /* records kept */
-	size_t cap;         /* room for so many records */
-	size_t n_places;    /* a power of two, more than the records */
-	size_t records_max; /* by LIN_MEMO_BYTES_MAX */
+	uint64_t *records;  /* stored contiguously; owned */
+	uint32_t *places;   /* hash table of record index + 1, or 0 if empty; owned */
+	size_t words;       /* record size in 64-bit words */
+	size_t n;           /* number of records */
+	size_t cap;         /* capacity in records */
+	size_t n_places;    /* a power of two, greater than n */
+	size_t records_max; /* derived from LIN_MEMO_BYTES_MAX */
 };
 
+/* Initialize an empty set of records that each consist of `words` 64-bit words. Does not
+ * allocate. */
 void memo_init(struct memo *m, size_t words);
 
-/* Works on a zeroed memo and twice. */
+/* Free the set's memory. Safe to call on a zeroed or already closed set. */
 void memo_close(struct memo *m);
 
-/* Keep a record (copies it): *ret is false when it was there. ST_LIMIT when full. */
+/* Insert a copy of `record` into the set. *ret_added is false if it was already present. Returns
+ * ST_OK, ST_NOMEM, or ST_LIMIT if the set is full. */
 CHECKED enum status memo_add(struct memo *m, const uint64_t *record, bool *ret);
 
 #endif

@@ -6,78 +6,83 @@
 
 #include "lin/memo.h"
 
-/* Why the search stays small. Each rule keeps at least one explanation, if there is any:
+/* Pruning rules. Each preserves at least one linearization, if any exists:
  *
- *  - a read under way whose value the register holds has its place at once: it changes nothing;
- *  - what perhaps happened and set a value that nobody was shown is left out, and it ends with
- *    the last answer that could have shown it ("expires");
- *  - a write is "closed" when all that will ever see its value are reads under way. Whenever
- *    another write has its place, closed ones (and their reads) have theirs just before it:
- *    nobody else can tell;
- *  - a value is not overwritten while somebody still has to see it and nobody will write it
- *    again. */
+ * 1. A pending read of the register's current value is linearized immediately, since it changes
+ *    nothing.
+ *
+ * 2. A write with an unknown outcome is dropped if its value is never observed. Otherwise it
+ *    expires after the last response that could have observed it.
+ *
+ * 3. A write is "closed" when the only remaining observers of its value are pending reads. Whenever
+ *    another write is linearized, closed writes and their reads are linearized just before it,
+ *    where no other operation can observe them.
+ *
+ * 4. A value is not overwritten if an operation still has to observe it and no remaining operation
+ *    writes it again. */
 
 enum { NO_SLOT = -1 };
 
 enum event_type { EVENT_CALL, EVENT_ANSWER, EVENT_EXPIRY };
 
 struct event {
-	uint64_t order; /* position, expiries behind the answers that they follow */
+	/* sort key: 2 * position, plus 1 so that an expiry follows its response */
+	uint64_t order;
 	enum event_type type;
 	uint32_t op;
 };
 
-/* An operation with what the search knows about it. */
+/* An operation and its search state. */
 struct node {
-	struct lin_op op; /* values numbered within the key */
-	int slot;         /* bit in the configuration while under way */
-	bool done;        /* it has its place */
+	struct lin_op op; /* with values renumbered densely for this key */
+	int slot;         /* bit index in the configuration while pending */
+	bool done;
 };
 
-/* How much is still to come of one value. */
+/* For one register value, counts of the operations that are not yet linearized. */
 struct value {
-	uint32_t readers;      /* certain reads and swaps that need it and have no place */
-	uint32_t swaps;        /* swaps among those that need it, uncertain ones too */
-	uint32_t reads_called; /* reads among the readers that are under way */
-	uint32_t writers;      /* operations that set it and have no place */
-	uint32_t seen_until;   /* last answer that needs it; HISTORY_NEVER: any time */
-	bool seen;             /* somebody needs it */
+	uint32_t readers;      /* successful reads and CAS operations that require the value */
+	uint32_t swaps;        /* CAS operations that require it, including unknown outcomes */
+	uint32_t reads_called; /* reads of the value that have been invoked */
+	uint32_t writers;      /* operations that write the value */
+	uint32_t seen_until;   /* last response that requires it; HISTORY_NEVER if unbounded */
+	bool seen;             /* some operation requires the value */
 };
 
 enum undo_type { UNDO_CALL, UNDO_ANSWER, UNDO_EXPIRY, UNDO_DONE, UNDO_STATE };
 
 struct undo {
 	enum undo_type type;
-	uint32_t what; /* operation, or the register's value before */
+	uint32_t what; /* operation index, or the previous register value for UNDO_STATE */
 };
 
-/* A place where the search chose. */
+/* A backtracking point of the search. */
 struct choice {
-	size_t n_undo; /* to go back to */
+	size_t n_undo; /* undo log length to restore */
 	uint32_t next; /* candidate to try next */
 };
 
 struct search {
-	struct node *nodes;     /* operations that matter */
-	size_t n_nodes;         /* how many */
-	struct event *events;   /* in order */
-	size_t n_events;        /* how many */
-	struct value *values;   /* by number; the register's first value is 0 */
-	size_t n_values;        /* how many */
-	uint32_t *under_way;    /* by slot: operation plus one, 0: free */
-	size_t n_slots;         /* most that are under way at a time */
-	struct undo *undo;      /* what was done, newest last */
-	size_t n_undo;          /* how much */
-	struct choice *choices; /* where else to go, newest last */
-	size_t n_choices;       /* how many */
-	uint64_t *record;       /* the configuration for the memo */
-	struct memo memo;       /* configurations seen */
-	size_t at;              /* next event */
+	struct node *nodes;     /* operations left after pruning */
+	size_t n_nodes;
+	struct event *events;   /* in history order */
+	size_t n_events;
+	struct value *values;   /* indexed by value; the register initially holds 0 */
+	size_t n_values;
+	uint32_t *under_way;    /* per slot: operation index + 1, or 0 if free */
+	size_t n_slots;         /* maximum number of concurrent operations */
+	struct undo *undo;      /* undo log, newest last */
+	size_t n_undo;
+	struct choice *choices; /* backtracking stack */
+	size_t n_choices;
+	uint64_t *record;       /* scratch buffer for encoding a configuration */
+	struct memo memo;       /* visited configurations */
+	size_t at;              /* index into events */
 	uint32_t state;         /* the register's value */
-	bool out_of_steps;      /* the budget or the memo's room is used up */
+	bool out_of_steps;      /* the memo reached its size limit */
 };
 
-/* --- Preparing ------------------------------------------------------------------------- */
+/* --- Preprocessing --------------------------------------------------------------------------- */
 
 static int by_number(const void *a, const void *b)
 {
@@ -105,7 +110,8 @@ static uint32_t number_of(const uint32_t *sorted, size_t n, uint32_t symbol)
 	return (uint32_t)(found - sorted);
 }
 
-/* Number the values from 0 (null, the least symbol) and copy the operations. */
+/* Copy the operations into s->nodes, renumbering their values densely. Null is the lowest symbol,
+ * so it remains 0. */
 static enum status number_values(struct search *s, const struct lin_op *ops, size_t n)
 {
 	uint32_t *symbols = malloc((2 * n + 1) * sizeof *symbols);
@@ -139,7 +145,7 @@ static enum status number_values(struct search *s, const struct lin_op *ops, siz
 	return ST_OK;
 }
 
-/* Until when values can be seen, by certain reads and by swaps. */
+/* For each value, find the last position at which a successful read or any CAS can observe it. */
 static void find_views(struct search *s)
 {
 	for (size_t i = 0; i < s->n_nodes; i++) {
@@ -155,7 +161,8 @@ static void find_views(struct search *s)
 	}
 }
 
-/* Leave out what is uncertain and without a witness; count what is left. */
+/* Drop operations whose outcome is unknown and whose effect cannot have been observed, then
+ * initialize the per-value counts. */
 static void leave_out(struct search *s)
 {
 	size_t n = 0;
@@ -204,7 +211,7 @@ static void order_events(struct search *s)
 	qsort(s->events, s->n_events, sizeof *s->events, by_order);
 }
 
-/* Give each operation the lowest slot that is free while it is under way. */
+/* Assign each operation a slot that no concurrent operation uses, reusing freed slots first. */
 static enum status give_slots(struct search *s)
 {
 	int *unused = malloc((s->n_nodes + 1) * sizeof *unused);
@@ -233,7 +240,8 @@ static enum status search_init(struct search *s, const struct lin_op *ops, size_
 	s->nodes = calloc(n + 1, sizeof *s->nodes);
 	s->values = calloc(2 * n + 1, sizeof *s->values);
 	s->events = calloc(2 * n + 1, sizeof *s->events);
-	/* Each operation is called, answered, done, and changes the register once. */
+	/* At most four undo entries per operation: call, return, linearization and register
+	 * change. */
 	s->undo = calloc(4 * n + 1, sizeof *s->undo);
 	s->choices = calloc(n + 1, sizeof *s->choices);
 	if (s->nodes == NULL || s->values == NULL || s->events == NULL || s->undo == NULL ||
@@ -267,7 +275,7 @@ static void search_close(struct search *s)
 	memo_close(&s->memo);
 }
 
-/* --- Doing and undoing ----------------------------------------------------------------- */
+/* --- Linearizing and undoing ----------------------------------------------------------------- */
 
 static void note(struct search *s, enum undo_type type, uint32_t what)
 {
@@ -279,7 +287,8 @@ static bool is_read_called(const struct node *node)
 	return node->op.effect == LIN_READ && !node->done;
 }
 
-/* One is 1, or UINT32_MAX to take it back: the counters are modular. */
+/* Subtract op from the per-value counts. delta is 1, or UINT32_MAX to add it back through unsigned
+ * wraparound. */
 static void count_done(struct search *s, const struct lin_op *op, uint32_t one)
 {
 	s->values[op->expected].readers -= needs(op) && op->ok ? one : 0;
@@ -309,7 +318,8 @@ static void undo_one(struct search *s)
 		break;
 	case UNDO_EXPIRY:
 	case UNDO_ANSWER:
-		/* Without a place it left the counts when it expired. */
+		/* An operation that expired without being linearized was subtracted from the
+		 * counts. */
 		if (!node->done)
 			count_done(s, &node->op, UINT32_MAX);
 		s->at--;
@@ -325,7 +335,7 @@ static void undo_one(struct search *s)
 	}
 }
 
-/* Every read of this value that is under way has its place now. */
+/* Linearize every pending read that returned `value`. */
 static void see(struct search *s, uint32_t value)
 {
 	for (size_t i = 0; i < s->n_slots && s->values[value].reads_called > 0; i++) {
@@ -337,7 +347,8 @@ static void see(struct search *s, uint32_t value)
 	}
 }
 
-/* Give closed writes their place, right before another write. */
+/* Just before the write `before`, linearize each pending write whose only remaining observers are
+ * pending reads, together with those reads (pruning rule 3). */
 static void squeeze(struct search *s, uint32_t before)
 {
 	for (size_t i = 0; i < s->n_slots; i++) {
@@ -355,7 +366,7 @@ static void squeeze(struct search *s, uint32_t before)
 	}
 }
 
-/* May this operation have its place next? */
+/* Return true if operation i is a write or CAS that may be linearized next. */
 static bool possible(const struct search *s, uint32_t i)
 {
 	const struct lin_op *op = &s->nodes[i].op;
@@ -381,9 +392,10 @@ static void take(struct search *s, uint32_t i)
 	see(s, s->state);
 }
 
-/* --- Searching ------------------------------------------------------------------------- */
+/* --- Search ---------------------------------------------------------------------------------- */
 
-/* Pass the next event; false when it is an answer of an operation without a place. */
+/* Advance past the next event. Returns false, without advancing, if it is the response of an
+ * operation that is not yet linearized. */
 static bool pass(struct search *s)
 {
 	const struct event *e = &s->events[s->at];
@@ -413,8 +425,9 @@ static bool pass(struct search *s)
 	return true;
 }
 
-/* The n-th candidate at the answer of `asked`: itself, then who sets the value that it needs,
- * then all others. Returns its number plus one, 0 when it is none of this turn's. */
+/* Return the n-th candidate to linearize when the search is blocked at the response of operation
+ * `blocked`. That operation comes first, then the writers of the value it requires, then all
+ * others. Returns the operation index + 1, or 0 if n selects no eligible operation. */
 static uint32_t candidate(const struct search *s, uint32_t asked, uint32_t n)
 {
 	uint32_t op;
@@ -431,7 +444,8 @@ static uint32_t candidate(const struct search *s, uint32_t asked, uint32_t n)
 	return possible(s, op - 1) ? op : 0;
 }
 
-/* Go on from the newest choice with its next candidate; false when there is none. */
+/* Backtrack to the latest choice point and linearize its next candidate. Returns false if none
+ * remains. */
 static bool choose(struct search *s)
 {
 	struct choice *c = &s->choices[s->n_choices - 1];
@@ -449,7 +463,8 @@ static bool choose(struct search *s)
 	return false;
 }
 
-/* Has this configuration been tried? Running out of memory for them ends the search. */
+/* Memoize the current configuration, and set *ret if it was visited before. A full memo ends the
+ * search as undecided. */
 static enum status tried(struct search *s, bool *ret)
 {
 	enum status st;
@@ -472,7 +487,8 @@ static enum status tried(struct search *s, bool *ret)
 	return st;
 }
 
-/* A certain reader of a value that nobody ever sets: no search needed. */
+/* Return true if a successful operation observed a value that is never written. This proves a
+ * violation without a search. */
 static bool hopeless(const struct search *s)
 {
 	for (size_t i = 1; i < s->n_values; i++) {

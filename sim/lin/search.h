@@ -1,10 +1,12 @@
-/* The search for one key: Wing and Gong's, in the order of events ("just in time": an
- * operation is given its place no earlier than some answer requires), with Lowe's memory of
- * configurations that are known to lead nowhere. A configuration is the next event, the value
- * of the register, and which of the operations under way have had their place; so its size is
- * that of the concurrency, not of the history.
+/* Linearizability search for a single key.
  *
- * Not here: keys (lin.c), explanations (shrink.c). */
+ * This is Wing and Gong's algorithm with just-in-time linearization (an operation is linearized
+ * only when a response requires it) and Lowe's memoization of dead-end configurations. A
+ * configuration consists of the next event, the register's value and the set of pending operations
+ * that are already linearized. Its size therefore depends on the concurrency, not on the length of
+ * the history.
+ *
+ * lin.c splits a history by key, and shrink.c minimizes counterexamples. */
 #ifndef LIN_SEARCH_H
 #define LIN_SEARCH_H
 
@@ -16,22 +18,24 @@
 #include "lin/lin.h"
 
 enum lin_effect {
-	LIN_READ,  /* needs the register to hold `expected` */
-	LIN_WRITE, /* sets it to `value`; a delete too */
-	LIN_SWAP,  /* both: cas and create */
+	LIN_READ,  /* requires the register to hold `expected` */
+	LIN_WRITE, /* sets the register to `value`; also models delete */
+	LIN_SWAP,  /* requires `expected` and sets `value`; also models create */
 };
 
+/* An operation on a single register, as input to the linearizability search. */
 struct lin_op {
 	enum lin_effect effect;
-	bool ok;           /* it certainly happened; else perhaps, or never */
-	uint32_t expected; /* value needed */
-	uint32_t value;    /* value set */
-	uint32_t invoked;  /* position of the call */
-	uint32_t returned; /* position of the answer, when ok; else HISTORY_NEVER */
-	uint32_t origin;   /* place in the history's ops */
+	bool ok;           /* true if it definitely took effect; false if the outcome is unknown */
+	uint32_t expected; /* value the register must hold */
+	uint32_t value;    /* value written */
+	uint32_t invoked;  /* position of the invocation event */
+	uint32_t returned; /* position of the response event if ok, otherwise HISTORY_NEVER */
+	uint32_t origin;   /* index into history.ops */
 };
 
-/* Search one key's operations. Takes the steps from *budget; none left is LIN_UNDECIDED. */
+/* Decide whether the n operations of one key are linearizable. Each search step decrements *budget,
+ * and *ret is LIN_UNDECIDED if it runs out. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status lin_search(const struct lin_op *ops, size_t n, uint64_t *budget,
                                enum lin_verdict *ret);
 

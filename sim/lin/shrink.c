@@ -6,15 +6,16 @@
 
 #include "lin/limits.h"
 
-/* What can be left out as a whole: all operations of a value, or one read. */
+/* State of counterexample shrinking. Operations are removed in units: either all operations on one
+ * value, or a single read. */
 struct shrink {
-	struct lin_op *ops;   /* kept so far */
-	size_t n;             /* how many */
-	struct lin_op *trial; /* without what is tried to be left out */
-	size_t n_trial;       /* how many */
-	uint32_t *units;      /* values, or origins of reads */
-	size_t n_units;       /* how many */
-	bool by_value;        /* units are values */
+	struct lin_op *ops;   /* smallest counterexample so far */
+	size_t n;             /* number of ops */
+	struct lin_op *trial; /* candidate subset being tested */
+	size_t n_trial;
+	uint32_t *units;      /* values, or history indexes of reads */
+	size_t n_units;
+	bool by_value;        /* units holds values */
 	uint64_t budget;      /* steps left for all searches */
 };
 
@@ -30,7 +31,8 @@ static enum status is_violated(struct shrink *s, const struct lin_op *ops, size_
 	return st;
 }
 
-/* The history as it was at a position: what had not returned may still happen. */
+/* Set s->trial to the history before position `end`. Writes still pending there get an unknown
+ * outcome, and pending reads are dropped. */
 static void cut_off(struct shrink *s, uint32_t end)
 {
 	s->n_trial = 0;
@@ -54,7 +56,8 @@ static void keep_trial(struct shrink *s)
 	s->n = s->n_trial;
 }
 
-/* Cut behind the first answer that no order explains. */
+/* Truncate the history after the first response that makes it non-linearizable, found by binary
+ * search. */
 static enum status cut(struct shrink *s)
 {
 	uint32_t low = 0;
@@ -96,7 +99,8 @@ static uint32_t value_of(const struct lin_op *op)
 	return op->effect == LIN_READ ? op->expected : op->value;
 }
 
-/* Collect the units, each once: values that no swap depends on, or single reads. */
+/* Collect the distinct removable units: if by_value, the values that no CAS expects; otherwise,
+ * individual reads. */
 static void find_units(struct shrink *s, bool by_value)
 {
 	size_t n = 0;
@@ -130,7 +134,7 @@ static void find_units(struct shrink *s, bool by_value)
 	}
 }
 
-/* The operations without units [begin, end). */
+/* Set s->trial to the operations that do not belong to units [begin, end). */
 static void leave_out(struct shrink *s, size_t begin, size_t end)
 {
 	s->n_trial = 0;
@@ -144,7 +148,8 @@ static void leave_out(struct shrink *s, size_t begin, size_t end)
 	}
 }
 
-/* Leave out as many units as possible, in runs of halved length. */
+/* Remove as many units as possible while preserving the violation, halving the batch size on each
+ * pass. */
 static enum status thin_out(struct shrink *s, bool by_value)
 {
 	find_units(s, by_value);

@@ -1,4 +1,4 @@
-/* Shrinks the operations of a violated key to a few that no order explains. */
+/* Reduces the operations of a non-linearizable key to a small counterexample. */
 #ifndef LIN_SHRINK_H
 #define LIN_SHRINK_H
 
@@ -7,10 +7,12 @@
 #include "base/status.h"
 #include "lin/search.h"
 
-/* Keep, in ops[0..*n), fewer operations that are still violated, in order of invocation. What
- * is left out cannot be the reason: a history that has an explanation keeps one without the
- * reads left out, without the values left out together with all who saw them, and when it is
- * cut off early. On failure ops are in no useful state. */
+/* Shrink the non-linearizable operations ops[0..*n) in place to a subset that is still not
+ * linearizable, preserving invocation order, and update *n.
+ *
+ * Shrinking cannot introduce a violation: a linearizable history stays linearizable if it is
+ * truncated, if reads are removed, or if a value is removed together with all its observers. On
+ * failure, the contents of ops are unspecified. */
 CHECKED enum status lin_shrink(struct lin_op *ops, size_t *n);
 
 #endif

@@ -12,16 +12,16 @@
 #include "store/limits.h"
 
 enum {
-	THINGS_PERCENT = 45, /* of the operations are about things */
-	LARGE_PERCENT = 2,   /* of those that write a text write a large one */
-	LEAVES_PERCENT = 15, /* of these end in the middle of it, or go on as if they had not */
-	OP_ABOUT = 24        /* characters that say what an operation is about */
+	THINGS_PERCENT = 45, /* share of operations on objects rather than registers */
+	LARGE_PERCENT = 2,   /* share of written values that are blobs */
+	LEAVES_PERCENT = 15, /* share of blob uploads that stop after the first part */
+	OP_ABOUT = 24        /* buffer size for format_target() */
 };
 
 struct client {
-	unsigned home;    /* the node that it prefers */
-	uint64_t op;      /* under way; 0: none */
-	uint64_t process; /* its number in the history */
+	unsigned home;    /* node index */
+	uint64_t op;      /* ID of the pending operation, or 0 */
+	uint64_t process; /* process ID in the history */
 };
 
 struct clients {
@@ -31,13 +31,13 @@ struct clients {
 	struct op *ops; /* owned */
 	uint64_t n_ops;
 	struct session_id sessions[SIM_SESSIONS];
-	uint64_t changes[SIM_SESSIONS]; /* newest operation that may change each; 0: none */
-	uint64_t writes[SIM_SESSIONS];  /* to each */
+	uint64_t changes[SIM_SESSIONS]; /* operation ID per register, or 0 */
+	uint64_t writes[SIM_SESSIONS];  /* number of writes per register */
 	struct buf command;
-	struct session_id upload; /* of the newest large text */
+	struct session_id upload; /* ID of the latest blob upload */
 };
 
-/* One way of an operation to a node and back. */
+/* One attempt at an operation: a request to a node and its reply. */
 struct attempt {
 	struct world *world;
 	struct node *node;
@@ -46,8 +46,8 @@ struct attempt {
 	enum status st;
 	struct state_call write;
 	struct state_look read;
-	struct op answer;       /* what the node would say ... */
-	struct thing_seen seen; /* ... of a thing that was read */
+	struct op answer;       /* the operation with the node's result filled in */
+	struct thing_seen seen; /* result of reading an object */
 };
 
 static struct op *op_at(struct clients *c, uint64_t id)
@@ -68,7 +68,7 @@ uint64_t clients_newest_change(const struct world *w, unsigned session)
 	return w->clients->changes[session];
 }
 
-/* --- Asking -------------------------------------------------------------------------- */
+/* --- Requests -------------------------------------------------------------------------------- */
 
 static void read_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                      size_t value_len)
@@ -113,7 +113,7 @@ static void read_store(struct attempt *a, const struct op *op)
 	a->seen.torn = a->answer.value == OP_TORN;
 }
 
-/* An answer is made: what is read lives on, as at the endpoints of a node. */
+/* Run the checkers on a successful reply. As in production, reading an object refreshes its TTL. */
 static void answered(struct attempt *a, const struct op *op)
 {
 	const struct thing *t = things_at(a->world, op->thing);
@@ -129,7 +129,7 @@ static void answered(struct attempt *a, const struct op *op)
 		core_used(a->node->core, &t->id);
 }
 
-/* The answer leaves the node only if it lives. */
+/* Schedule delivery of the reply. If the node has crashed, the client gets ST_UNKNOWN instead. */
 static void leave(struct attempt *a, enum status st)
 {
 	const struct op *op = op_at(a->world->clients, a->op);
@@ -198,7 +198,8 @@ static bool can_ask(const struct world *w, unsigned node)
 	return n->state == PROCESS_UP && !n->paused && !process_away(n);
 }
 
-/* The home node, or with some chance any other that answers. */
+/* Choose the client's preferred node or, occasionally or if it is unresponsive, a random one.
+ * Returns false if the chosen node is unresponsive. */
 static bool choose_node(struct world *w, const struct client *client, unsigned *ret)
 {
 	struct prng *p = &w->clients->random;
@@ -219,8 +220,9 @@ static void part_done(struct state_call *part, enum status st, const struct stor
 	free(part);
 }
 
-/* Send a large text, under an id of its own for each attempt. What became of the parts, the command
- * behind them is told. False: the writer is gone before it sends that. */
+/* Upload the operation's blob, under a new upload ID for each attempt. Failed parts show up in the
+ * result of the command that refers to the blob. Returns false if the client disappears before
+ * sending that command. */
 static bool send_large(struct world *w, const struct op *op, struct node *node)
 {
 	struct clients *c = w->clients;
@@ -311,7 +313,8 @@ static enum op_kind choose_kind(struct prng *p)
 	return roll < 97 ? OP_DELETE : OP_COUNT;
 }
 
-/* Some are used all the time and some hardly: snapshots then share what did not change. */
+/* Choose a register with a skewed distribution. Some then change rarely, so that successive
+ * snapshots share unchanged chunks. */
 static unsigned choose_session(struct prng *p)
 {
 	unsigned least = SIM_SESSIONS - 1;
@@ -397,9 +400,9 @@ static void finish(struct world *w, struct op *op, enum op_outcome outcome, enum
 	pause_client(w, op->client);
 }
 
-/* It may have happened: ask again under the same name, or leave it at that. A register may have
- * been deleted and made again under its id, which nobody but these clients does: the new one knows
- * nothing of what the old one did. */
+/* Handle an attempt with an unknown outcome: retry under the same request ID, or give up. Puts are
+ * never retried, because these clients, unlike real ones, may delete and recreate a session under
+ * the same ID, which discards its deduplication state. */
 static void unsure(struct world *w, struct op *op, enum status st)
 {
 	unsigned node;
@@ -430,8 +433,9 @@ static void take_answer(struct op *op, const struct attempt *a)
 	op->detail = a->answer.detail;
 }
 
-/* An earlier attempt may have been carried out, and its object be gone since; or may be yet, if it
- * finds another register under the same id. */
+/* Return true if `result` leaves the operation's outcome unknown. An earlier attempt may have been
+ * applied to an object that has since been deleted, or may yet be applied to a register recreated
+ * under the same ID. */
 static bool is_undecided(const struct op *op, enum store_result result)
 {
 	return result == RESULT_STALE || result == RESULT_TOO_OLD || result == RESULT_REUSED ||
@@ -450,7 +454,7 @@ void clients_reply(struct world *w, uint64_t reply)
 		free(a);
 		return;
 	}
-	/* One answer in fifty is lost on its way to the client. */
+	/* Drop 2% of the replies. */
 	if (!w->healed && world_chance(&w->clients->random, 2))
 		a->st = ST_UNKNOWN;
 	if (a->st == ST_OK && (read || !is_undecided(op, a->answer.result))) {
@@ -487,7 +491,7 @@ void clients_act(struct world *w, unsigned client, uint64_t patience)
 	op = op_at(w->clients, c->op);
 	if (op->attempts != (patience & 0xFF))
 		return;
-	op->attempts++; /* an answer that still comes is not listened to */
+	op->attempts++; /* ignore a late reply */
 	if (op_reads(op->kind))
 		finish(w, op, OUTCOME_FAIL, ST_TIMEOUT);
 	else
@@ -499,7 +503,7 @@ struct session_id clients_session_id(const struct world *w, unsigned session)
 	return w->clients->sessions[session];
 }
 
-/* --- Making and freeing -------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct clients *clients_new(struct world *w)
 {

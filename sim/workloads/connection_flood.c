@@ -8,21 +8,22 @@
 #include "sim/environment/process.h"
 
 enum {
-	STRANGERS = 4000,               /* fewer than wait in the kernel: LISTENER_BACKLOG */
-	ACCEPT_US = CROWD_TURN_US / 32, /* each one costs the loop, taken or refused */
-	PATIENCE_US = 1000000,          /* of a member that is not answered */
-	FIRST_ADDRESS = 1000,           /* of the strangers; members have lower ones */
+	STRANGERS = 4000,               /* fits in the kernel's backlog (LISTENER_BACKLOG) */
+	ACCEPT_US = CROWD_TURN_US / 32, /* loop time to admit or reject a connection */
+	PATIENCE_US = 1000000,          /* how long a member waits in the backlog */
+	FIRST_ADDRESS = 1000,           /* members use lower addresses */
 };
 
-/* Somebody who has a place, waits for one in the kernel's queue, or neither. */
+/* A connection from an attacker or a member. It holds a limiter slot, waits in the backlog, or is
+ * closed. */
 struct caller {
 	struct queue link;
 	struct place place;
 	uint32_t address;
-	/* Members only. */
+	/* The remaining fields are used only for members. */
 	enum door door;
 	int64_t handshake_us;
-	int64_t until_us; /* its patience, then its handshake, ends */
+	int64_t until_us; /* connect deadline or, once admitted, end of the handshake */
 };
 
 struct crowd {
@@ -38,7 +39,7 @@ static bool is_member(const struct caller *caller)
 	return caller->address < FIRST_ADDRESS;
 }
 
-/* Refused or displaced: a stranger connects anew at once. */
+/* Close a rejected or evicted connection. An attacker reconnects immediately. */
 static void turned_away(struct crowd *c, struct caller *caller)
 {
 	places_leave(c->places, &caller->place);
@@ -164,7 +165,7 @@ enum door crowd_answer(struct node *node, unsigned from)
 			return DOOR_WAIT;
 		door = caller->place.number != 0 ? DOOR_OPEN : DOOR_SHUT;
 	}
-	/* With its proof a member keeps its place, which is none of these then. */
+	/* An authenticated member no longer occupies a slot for unauthenticated connections. */
 	caller->door = DOOR_OPEN;
 	turned_away(c, caller);
 	return door;

@@ -1,34 +1,42 @@
-/* Strangers who flood the distribution's port of a node: thousands of connections from a few
- * addresses, made anew as soon as they are refused or displaced, that never say a word.
+/* Simulated connection flood on a node's Erlang distribution port. Attackers open thousands of
+ * connections from a few addresses, send nothing, and reconnect as soon as they are rejected or
+ * evicted.
  *
- * Who gets a place, and how many come in a turn of the loop, is decided by production's rules
- * (net/conn_limiter.h). Each one costs the loop its time. Members who dial stand in the same queue.
- */
+ * The production limiter (net/conn_limiter.h) decides which connections are admitted and how many
+ * are accepted per event loop iteration. Each accept costs event loop time, and connections from
+ * cluster members wait in the same backlog. */
 #ifndef SIM_WORKLOADS_CONNECTION_FLOOD_H
 #define SIM_WORKLOADS_CONNECTION_FLOOD_H
 
 #include "sim/world.h"
 
 enum {
-	CROWD_ADDRESSES_MAX = 7, /* more than these can fill a port: decision 0013 */
-	CROWD_TURN_US = 1000,    /* a bounded number of them takes no longer: net/conn_limiter.h */
+	/* more source addresses could fill all slots (decision 0013) */
+	CROWD_ADDRESSES_MAX = 7,
+	CROWD_TURN_US = 1000,    /* bound on accept time per loop iteration (net/conn_limiter.h) */
 };
 
-/* What became of a member's call. */
+/* Status of a cluster member's attempt to connect to a node during a connection flood. */
 enum door { DOOR_OPEN, DOOR_WAIT, DOOR_SHUT };
 
-/* They stay until then, or until crowd_go(); when others are there already, these stay longer. */
+/* Flood the node with connections from n_addresses source addresses until simulation time until_us
+ * or flood_stop(). If a flood is already active, only extend it. */
 void crowd_come(struct node *node, unsigned addresses, int64_t until_us);
+
+/* End the connection flood on the node, if any, and free its state. */
 void crowd_go(struct node *node);
-/* The process ended, and with it all connections. */
+/* Close all connections to a flooded node because its process exited. The attackers reconnect. */
 void crowd_drop(struct node *node);
 
-/* A turn of the node's loop takes some of them. How long that lasts. */
+/* Accept one event loop iteration's batch of connections from a flooded node's backlog. Returns the
+ * virtual time consumed in microseconds, or 0 if there is no flood. */
 int64_t crowd_turn(struct node *node);
 
-/* A member connects; once it has its place, the handshake lasts so long. */
+/* Add a connection from the member with index `from` to a flooded node's backlog. Once it is
+ * admitted, its handshake takes handshake_us. Does nothing if there is no flood. */
 void crowd_call(struct node *node, unsigned from, int64_t handshake_us);
-/* How it went. Anything but DOOR_WAIT ends the call. */
+/* Return the status of the connection attempt started by flood_connect(). Any status other than
+ * FLOOD_CONN_PENDING ends the attempt. Without a flood, the connection is always accepted. */
 enum door crowd_answer(struct node *node, unsigned from);
 
 #endif

@@ -6,8 +6,8 @@
 #include "sim/environment/process.h"
 
 enum {
-	AFTER_MIN_US = 500000,  /* an address has a new owner when its old one is missed ... */
-	AFTER_MAX_US = 2000000, /* ... or later */
+	AFTER_MIN_US = 500000,  /* long enough for peers to detect the old node's failure */
+	AFTER_MAX_US = 2000000,
 };
 
 void stranger_come(struct node *node, const struct node *other)

@@ -1,21 +1,25 @@
-/* A member's host is gone, and its name has a new owner: a node that is meant for another cluster
- * and has the same cookie. It expects others than who is here. */
+/* Fault in which a member's host name is reassigned to a foreign node: one that has the same
+ * cookie, but whose seed list belongs to another cluster. */
 #ifndef SIM_WORKLOADS_FOREIGN_NODE_H
 #define SIM_WORKLOADS_FOREIGN_NODE_H
 
 #include "sim/world.h"
 
-/* node dies, and a stranger runs in its place. It expects nodes that this world does not have and,
- * if that is a stranger, the other one; NULL: there is none. */
+/* Kill `node` and start a node configured for another cluster under its name. The new seed list
+ * names nonexistent nodes, and also `other` if that is a foreign node too. `other` may be NULL.
+ * Skipped if the node is down or affected by a conflicting fault. */
 void stranger_come(struct node *node, const struct node *other);
 
-/* The stranger goes, and the node comes back with what it had. */
+/* Undo foreign_node_start(): restart the original node with its saved disk and configuration. Does
+ * nothing if the node was not replaced. */
 void stranger_go(struct node *node);
 
-/* The disk of the node itself, wherever it is now. */
+/* Return the node's own disk: the saved copy while a node from another cluster replaces it,
+ * otherwise the disk in use. */
 const struct disk *stranger_home(const struct node *node);
 
-/* After each turn of a node: no stranger takes part, whoever would let it. */
+/* Fail the run if a node configured for another cluster has joined this one or appears in the Raft
+ * configuration of `node`. Call after each event loop iteration. */
 void stranger_turn(const struct node *node);
 
 #endif

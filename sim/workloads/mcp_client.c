@@ -10,12 +10,12 @@
 #include "sim/environment/member.h"
 
 enum {
-	FIRST_MIN_US = 500000, /* while the cluster is founded */
+	FIRST_MIN_US = 500000, /* early enough to overlap with cluster bootstrap */
 	FIRST_MAX_US = 3000000,
-	AGAIN_US = 300000, /* who could not begin a session tries again */
-	BACK_US = 1000000, /* nodes that were cut off are in touch again */
-	CALLS_MAX = 40,    /* in one session */
-	LOOKS = 4,         /* at one that was deleted */
+	AGAIN_US = 300000, /* delay before retrying a failed initialize */
+	BACK_US = 1000000, /* time for nodes to reconnect after a partition */
+	CALLS_MAX = 40,    /* tool calls per session */
+	LOOKS = 4,         /* pings sent to a deleted session */
 	BODY_MAX = 1024,
 };
 
@@ -46,7 +46,7 @@ void caller_read_event(const struct wire_part *p, struct event_words *ret)
 		else if (strncmp(line, "retry: ", 7) == 0)
 			ret->retry_ms = strtoll(line + 7, NULL, 10);
 		else if (strncmp(line, "data: ", 6) == 0 && line[6] != '\n')
-			ret->data = line + 6; /* JSON, and white space to the end */
+			ret->data = line + 6; /* JSON, followed only by whitespace */
 		line = end == NULL ? NULL : end + 1;
 	}
 }
@@ -59,11 +59,11 @@ static void begin_calls(struct caller *c)
 
 	c->ending = false;
 	c->calls_left = (unsigned)prng_range(random, 1, CALLS_MAX);
-	/* A new client object may be given the old session, and counts anew. */
+	/* A new client object may reuse an existing session and restart its request IDs. */
 	if (prng_next(random) & 1)
 		c->next_id = 0;
 	for (unsigned i = 0; i < CALLER_CALLS; i++) {
-		c->calls[i].ended = false; /* what it says is new here */
+		c->calls[i].ended = false; /* do not repeat a call from the previous session */
 		tool_call_wait(&c->calls[i], prng_range(random, 0, AGAIN_US));
 	}
 	wait(c, AGAIN_US);
@@ -108,7 +108,7 @@ static void take_hello(struct caller *c, const struct wire_part *p)
 		feed_begin(&c->feed);
 }
 
-/* It was deleted: nobody may know it any more. */
+/* Handle the response to a ping on a deleted session, which no node may accept. */
 static void take_look(struct caller *c, const struct wire_part *p)
 {
 	if (p->news == WIRE_ANSWER && p->code == 200)
@@ -128,7 +128,7 @@ static void take_deleted(struct caller *c, const struct wire_part *p)
 	if (p->news == WIRE_ANSWER && p->code == 202)
 		c->looks = LOOKS;
 	else
-		c->session[0] = '\0'; /* it may live on, and nobody will know */
+		c->session[0] = '\0'; /* abandon the session, which may still exist */
 	wait(c, 0);
 }
 
@@ -176,7 +176,7 @@ static void act(struct caller *c)
 	}
 }
 
-/* --- All of them ----------------------------------------------------------------------------- */
+/* --- Client set ------------------------------------------------------------------------------ */
 
 void callers_act(struct world *w, uint64_t who, uint64_t timer)
 {
@@ -210,7 +210,8 @@ static bool all_serve(const struct world *w)
 	return true;
 }
 
-/* Who came back just now has to find the others first. */
+/* Return true if a quorum of nodes has been in the majority partition for at least RECONNECT_US. A
+ * node that has just returned needs that time to reconnect. */
 static bool is_settled(struct world *w)
 {
 	struct electorate e;
@@ -254,7 +255,7 @@ void callers_start(struct world *w)
 		     prng_range(&w->callers->random, FIRST_MIN_US, FIRST_MAX_US));
 }
 
-/* Most are of the version that comes back for the rest of an answer. */
+/* Choose a random protocol version, favoring 2025-11-25 because its clients resume streams. */
 static enum mcp_version choose_version(struct prng *random)
 {
 	static const enum mcp_version versions[] = {MCP_2025_11_25, MCP_2025_11_25, MCP_2025_11_25,

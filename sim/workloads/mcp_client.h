@@ -1,9 +1,10 @@
-/* MCP clients that behave as the official ones do, and call tools without a pause.
+/* Simulated MCP clients ("callers") that call tools continuously and behave like the official SDKs.
  *
- * What those do when a connection ends was measured: a stream whose events have ids is asked for
- * again after the time that the server said, by clients of 2025-11-25 alone; two refusals in a row,
- * or a stream without ids, and they wait until their request's time is over. Nobody repeats a POST.
- * Some come back late, some use an old session with ids that begin anew. */
+ * Their handling of disconnects follows measurements of those SDKs. Only 2025-11-25 clients resume
+ * an SSE stream, after the server's retry delay and only if its events have IDs. After two
+ * consecutive rejections, or without event IDs, they wait until the request times out. A POST is
+ * never retried. Some clients reconnect late, and some restart their JSON-RPC IDs within an
+ * existing session. */
 #ifndef SIM_WORKLOADS_MCP_CLIENT_H
 #define SIM_WORKLOADS_MCP_CLIENT_H
 
@@ -15,164 +16,211 @@
 
 enum {
 	CALLERS_MAX = 8,
-	CALLER_CALLS = 2,       /* at a time */
-	CALLER_STATE_MAX = 192, /* bytes of a requestState or task id */
+	CALLER_CALLS = 2,       /* concurrent tool calls per client */
+	CALLER_STATE_MAX = 192, /* buffer size for a requestState or task ID */
 	CALLER_PATIENCE_US =
-	    15000000, /* a request's time: shorter than theirs, longer than any work */
+	    15000000, /* shorter than the SDKs' timeout, longer than any tool runs */
 };
 
 enum tool_call_state {
-	CALL_RESTS,   /* until the next one */
-	CALL_ASKS,    /* a request is under way, or its stream open */
-	CALL_RETURNS, /* in a while it asks for the rest of the answer, or after its task */
+	CALL_RESTS,   /* waiting to start the next call */
+	CALL_ASKS,    /* a request is in flight or its stream is open */
+	CALL_RETURNS, /* waiting to resume the stream, send input or poll the task */
 };
 
 struct caller;
 
-/* What a client does at a time, each with a timer. */
+/* The timers of a simulated MCP client, one per concurrent activity. Values below
+ * CALLER_CONCURRENCY belong to its tool calls. */
 enum caller_part {
-	CALLER_SELF = CALLER_CALLS, /* its session; before it: its calls */
-	CALLER_READS,               /* the session's own stream */
-	CALLER_WRITES,              /* ... who appends to that */
+	CALLER_SELF = CALLER_CALLS, /* creates and deletes the session */
+	CALLER_READS,               /* reconnects to the session's GET stream */
+	CALLER_WRITES,              /* appends an event to that stream */
 	CALLER_PARTS
 };
 
-/* The session's own stream. */
+/* Workload for the standalone GET stream of an MCP session: a writer appends numbered events, and
+ * the client verifies that it receives them in order. */
 struct feed {
 	struct caller *caller;
 	struct wire wire;
-	struct state_call call; /* that appends the next event, ... */
-	uint64_t number;        /* ... this one */
-	bool writes;            /* ... and is under way, */
-	bool stale;             /* ... in a session that is over */
-	uint64_t written;       /* events that are there */
-	int64_t written_us;     /* ... the last one since then */
-	uint64_t heard;         /* events that the client was told */
-	bool over;              /* nobody reads or writes */
+	struct state_call call; /* store request that appends the next event */
+	uint64_t number;        /* number of the event being appended */
+	bool writes;            /* an append is in flight */
+	bool stale;             /* that append belongs to a session that has ended */
+	uint64_t written;       /* number of events appended */
+	int64_t written_us;     /* time of the latest append */
+	uint64_t heard;         /* number of events the client has received */
+	bool over;              /* reading and writing are disabled */
 	bool streams;
 	unsigned refused;
 	int64_t retry_us;
-	char last[EVENT_ID_MAX]; /* Last-Event-ID; empty: none */
+	char last[EVENT_ID_MAX]; /* empty if none was received */
 };
 
-/* One tools/call, from the first request to its end. */
+/* Client-side state of one simulated tools/call, from the first request to the final response. */
 struct tool_call {
 	struct caller *caller;
 	enum tool_call_state state;
-	struct wire wire; /* of the call */
-	struct wire side; /* ... of what its client says meanwhile */
-	uint64_t number;  /* in the ledger of tools */
-	uint64_t id;      /* of its last request */
+	struct wire wire; /* carries the request and its response */
+	struct wire side; /* carries elicitation responses and cancellations */
+	uint64_t number;  /* call number from tools_new_call() */
+	uint64_t id;      /* JSON-RPC ID of the latest request */
 	int64_t begun_us;
-	int64_t patient_us; /* ... as its client counts, which was away for a while perhaps */
-	int64_t ended_us;   /* its client had the end */
-	uint64_t memory;    /* ... and had met this memory of the tools before */
-	bool returns;       /* this is a GET for the rest */
-	bool streams;       /* the answer comes as events */
-	bool ended;         /* its client has the end */
-	bool silenced;      /* what its client said did not arrive */
-	bool cancelled;     /* ... and does not want it any more */
-	bool answers;       /* modern: it has an answer for its task */
-	const char *failed; /* why there will be no end; NULL: there may */
-	unsigned refused;   /* GETs in a row */
-	unsigned asked;     /* questions that its client was told */
-	unsigned variant;   /* of the last question: see tools_answer() */
-	double progress;    /* the last one told */
+	int64_t patient_us; /* start time plus any time the client spent offline */
+	int64_t ended_us;   /* when the final response arrived */
+	uint64_t memory;    /* newest tool state the client had seen at the start */
+	bool returns;       /* the current request is a GET that resumes the stream */
+	bool streams;       /* the response is an SSE stream */
+	bool ended;         /* the final response has arrived */
+	bool silenced;      /* a POST on side_conn was not accepted */
+	bool cancelled;     /* the client canceled the call */
+	bool answers;       /* 2026-07-28: an input response is ready for the task */
+	const char *failed; /* NULL unless the client gave up */
+	unsigned refused;   /* consecutive failed attempts to resume */
+	unsigned asked;     /* number of elicitations received */
+	unsigned variant;   /* variant of the last elicitation; see tools_expected_input() */
+	double progress;    /* latest progress value received */
 	int64_t retry_us;
-	char last[EVENT_ID_MAX];      /* Last-Event-ID; empty: none */
-	char place[CALLER_STATE_MAX]; /* modern: requestState or task id; empty: none */
-	bool is_task;                 /* ... a task's */
+	char last[EVENT_ID_MAX];      /* empty if none was received */
+	char place[CALLER_STATE_MAX]; /* 2026-07-28: requestState, task ID or empty */
+	bool is_task;                 /* resume_token is a task ID */
 };
 
+/* One simulated MCP client, with its session and its concurrent tool calls. */
 struct caller {
 	struct world *world;
-	unsigned at; /* place among the callers */
+	unsigned at; /* index into callers.list */
 	enum mcp_version version;
 	enum balancer balancer;
-	struct wire wire; /* of what concerns the session */
+	struct wire wire; /* carries initialize, ping and DELETE requests */
 	struct feed feed;
-	char session[64];              /* empty: none */
-	bool ending;                   /* it is to be deleted, or was */
-	unsigned looks;                /* whether it is gone everywhere: so many more */
-	uint64_t timers[CALLER_PARTS]; /* the newest; older ones are void */
-	uint64_t next_id;              /* of JSON-RPC */
-	uint64_t memory;               /* of the tools: the newest that it met */
-	unsigned calls_left;           /* in this session */
+	char session[64];              /* session ID, or empty */
+	bool ending;                   /* deletion of the session has been requested */
+	unsigned looks;                /* pings still to send to verify the deletion */
+	uint64_t timers[CALLER_PARTS]; /* current generation; older timer events are ignored */
+	uint64_t next_id;              /* next JSON-RPC request ID */
+	uint64_t memory;               /* newest tool state this client has seen */
+	unsigned calls_left;           /* calls still to make in this session */
 	struct tool_call calls[CALLER_CALLS];
 };
 
+/* All simulated MCP clients of a run, and the cluster availability data used to decide whether a
+ * call was allowed to fail. */
 struct callers {
 	struct prng random;
 	struct caller list[CALLERS_MAX];
 	unsigned n;
-	int64_t outage_us; /* then there was no majority that had been in order for a while */
-	int64_t apart_us[SIM_NODES_MAX]; /* then this node was not with the majority */
-	int64_t unserved_us;             /* then a node did not serve */
+	int64_t outage_us; /* last time there was no stable, reachable quorum */
+	int64_t apart_us[SIM_NODES_MAX]; /* last time each node was outside the majority */
+	int64_t unserved_us;             /* last time any node was not serving */
 };
 
+/* Create a random number of simulated MCP clients, or none if the plan disables MCP. Release them
+ * with callers_free(). */
 struct callers *callers_new(struct world *w);
+
+/* Close the connections of all simulated MCP clients and free them. */
 void callers_free(struct callers *all);
+
+/* Schedule the first request of each simulated MCP client. */
 void callers_start(struct world *w);
-/* EVENT_CALLER: who: its place, and which part of it. */
+/* Handle a timer of a simulated MCP client (EVENT_CALLER). timer_id is the client's index *
+ * CALLER_TIMERS plus an enum caller_timer. The event is ignored if the timer has been rearmed since
+ * `generation`. */
 void callers_act(struct world *w, uint64_t who, uint64_t timer);
-/* Now and whenever a fault begins, which may end before the next tick: is there a majority? */
+/* Record whether the cluster has a stable quorum and whether all nodes are serving. Called on every
+ * tick and also when a fault begins, because it may end before the next tick. */
 void callers_watch(struct world *w);
+
+/* Sample the cluster's availability and check all tool calls for timeouts. Called periodically. */
 void callers_tick(struct world *w);
-/* Nobody waits for what will not come. */
+/* Fail the run if a connected MCP client is missing an overdue event on its session's GET
+ * stream. */
 void callers_check(struct world *w);
 
-/* That part of it acts in so long, and not at the time that was planned before. */
+/* Arm one of the client's timers (enum caller_timer, or a tool call index) to fire after delay_us,
+ * replacing its previous deadline. */
 void caller_wait(struct caller *c, unsigned part, int64_t us);
-/* One event of a stream, in the lines that event_put() writes. */
+/* The parsed fields of one server-sent event, as written by event_put(). */
 struct event_words {
-	char id[EVENT_ID_MAX]; /* empty: none */
-	int64_t retry_ms;      /* < 0: not said */
-	const char *data;      /* ended with a NUL, the part's; NULL: none */
+	char id[EVENT_ID_MAX]; /* empty if absent */
+	int64_t retry_ms;      /* negative if absent */
+	const char *data;      /* NUL-terminated, points into the parsed input; NULL if absent */
 };
+
+/* Parse the server-sent event in p into *ret. ret->data points into p. */
 void caller_read_event(const struct wire_part *p, struct event_words *ret);
 
-/* --- session_stream.c
- * ---------------------------------------------------------------------------------- */
+/* Session GET stream (session_stream.c) */
 
+/* Initialize the GET stream workload of client c in the stopped state. */
 void feed_init(struct feed *f, struct caller *c);
+
+/* Start appending to and reading from the GET stream of the client's new session. */
 void feed_begin(struct feed *f);
+
+/* Open the session's GET stream, resuming from the last event ID if there is one. Does nothing if
+ * already connected or stopped. */
 void feed_read(struct feed *f);
+
+/* Append the next numbered event to the session's GET stream through a random node. */
 void feed_write(struct feed *f);
+
+/* Stop appending events and close the client's GET stream. */
 void feed_end(struct feed *f);
-/* Nobody who is connected waits for what is there. */
+/* Fail the run if the client is connected to its GET stream but has not received a committed event
+ * in time. */
 void feed_check(const struct feed *f);
 
-/* --- tool_call.c ----------------------------------------------------------------------------- */
+/* --- Tool calls (tool_call.c) ---------------------------------------------------------------- */
 
+/* Initialize a zeroed tool call slot of client c. */
 void tool_call_init(struct tool_call *t, struct caller *c);
+
+/* Handle the call's timer: start a new call if idle, interrupt an active call, or continue a
+ * waiting one. */
 void tool_call_act(struct tool_call *t);
+
+/* Fail the call if it has timed out; otherwise check that it is not stuck. Called periodically. */
 void tool_call_tick(struct tool_call *t);
+
+/* Close the call's simulated HTTP connections. */
 void tool_call_close(struct tool_call *t);
-/* In so long it acts. */
+/* Schedule tool_call_on_timer() after delay_us, replacing the previous deadline. */
 void tool_call_wait(struct tool_call *t, int64_t us);
-/* It has its end: the JSON-RPC response to the call. */
+/* Record the call's final JSON-RPC response and, unless the call was canceled, validate it. */
 void tool_call_take_end(struct tool_call *t, const json_t *message);
-/* There will be none. why: static. */
+/* Abandon the call without a response and schedule the next one. Unless it was canceled, check that
+ * the failure was permitted. `reason` must be a static string. */
 void tool_call_fail(struct tool_call *t, const char *why);
-/* What its client answers, as JSON. */
+/* Validate and record an elicitation request for the call. Returns the value that the simulated
+ * user enters. */
 uint64_t tool_call_answer(struct tool_call *t, const json_t *question);
 
-/* --- tool_call_modern.c: 2026-07-28 ---------------------------------------------------------- */
+/* --- Sessionless tool calls, MCP 2026-07-28 (tool_call_modern.c) ----------------------------- */
 
+/* Send a sessionless tools/call request. If the server has requested input, include the
+ * requestState and the input response. */
 void modern_call(struct tool_call *t);
-/* A response to it, or to a question after its task. */
+/* Handle the JSON-RPC response to a sessionless tools/call or task request: an input request, a
+ * task status or the final result. */
 void modern_take(struct tool_call *t, const json_t *message);
-/* There is none: the connection ended (code 0), or it was refused. */
+/* Handle a sessionless request that ended without a result, by scheduling a retry or failing the
+ * call. `code` is the HTTP status, or 0 if the connection closed. */
 void modern_stop(struct tool_call *t, unsigned code);
-/* Ask again, with answers, or after the task. */
+/* Continue a sessionless call: resend it with the requested input, or poll, update or occasionally
+ * cancel its task. */
 void modern_return(struct tool_call *t);
 
-/* --- checkers/call.c ----------------------------------------------------------------------------
- */
+/* Checkers (checkers/call.c) */
 
+/* Fail the run if a call's final response is inconsistent with what the tool actually did. `text`
+ * is the result text or, if is_error, the JSON-RPC error message. */
 void check_call_ended(const struct tool_call *t, const char *text, bool is_error);
 void check_call_failed(const struct tool_call *t, const char *why);
-/* Who is connected does not wait in vain. */
+/* Fail the run if a read-only call has received nothing for too long, although its client is
+ * connected and the cluster is healthy. */
 void check_call_waits(const struct tool_call *t);
 
 #endif

@@ -5,22 +5,22 @@
 #include <string.h>
 
 enum {
-	SLOTS_MAX = 3,     /* of one kind in use at a time */
-	ID_FIRST_BYTES = 4 /* ids begin in so many ways */
+	SLOTS_MAX = 3,     /* active objects per kind */
+	ID_FIRST_BYTES = 4 /* distinct values of an ID's first byte */
 };
 
 struct things {
 	struct prng random;
 	struct thing *list; /* owned */
 	uint64_t n;
-	uint64_t slots[THING_KINDS][SLOTS_MAX]; /* in use; 0: none yet */
+	uint64_t slots[THING_KINDS][SLOTS_MAX]; /* active object numbers; 0 if unused */
 };
 
 static const unsigned slots_n[THING_KINDS] = {[THING_SESSION] = 3, [THING_CAS] = 2};
 
 static const enum op_kind makers[THING_KINDS] = {[THING_SESSION] = OP_OPEN, [THING_CAS] = OP_MINT};
 
-/* What is done to a thing, how often. */
+/* Operation mix for each kind of object. */
 static const struct choice {
 	enum thing_kind thing;
 	enum op_kind op;
@@ -47,7 +47,7 @@ uint64_t things_count(const struct world *w)
 	return w->things->n;
 }
 
-/* --- Choosing ------------------------------------------------------------------------ */
+/* --- Generating operations ------------------------------------------------------------------- */
 
 static enum op_kind choose_op(struct prng *p, enum thing_kind kind)
 {
@@ -64,7 +64,8 @@ static enum op_kind choose_op(struct prng *p, enum thing_kind kind)
 	return makers[kind];
 }
 
-/* Most know what they were told last; some work on with what was true before. */
+/* Return `newest`, or occasionally the value before it to simulate a client with stale
+ * information. */
 static uint64_t known(struct prng *p, uint64_t newest)
 {
 	return prng_next(p) % 8 == 0 && newest > 0 ? newest - 1 : newest;
@@ -88,7 +89,8 @@ static void make(struct things *t, enum thing_kind kind, unsigned slot, struct o
 	thing->create = op->id;
 	thing->ttl_ms = choose_ttl(&t->random, kind);
 	memcpy(thing->id.bytes, parts, SESSION_ID_BYTES);
-	/* In few chunks of the state, so that these have several things and several pieces. */
+	/* Concentrate the IDs in a few snapshot chunks, so that each holds several objects and
+	 * spans several blocks. */
 	thing->id.bytes[0] &= ID_FIRST_BYTES - 1;
 	thing->id.bytes[1] = 0;
 	t->slots[kind][slot] = t->n;
@@ -97,7 +99,7 @@ static void make(struct things *t, enum thing_kind kind, unsigned slot, struct o
 	op->numbers[1] = thing->ttl_ms;
 }
 
-/* The numbers of an operation on a thing that is there. */
+/* Choose the arguments of an operation on an existing object. */
 static void fill(struct prng *p, const struct thing *thing, struct op *op)
 {
 	uint64_t stream = prng_next(p) % THING_STREAMS;
@@ -133,7 +135,7 @@ void things_choose(struct world *w, struct op *op)
 	unsigned slot = (unsigned)(prng_next(&t->random) % slots_n[kind]);
 	const struct thing *thing = things_at(w, t->slots[kind][slot]);
 
-	/* What is over is asked for once more now and then. */
+	/* Occasionally access a retired object again instead of replacing it. */
 	if (t->n < THINGS_MAX &&
 	    (thing == NULL || (thing->over && !world_chance(&t->random, 30)))) {
 		make(t, kind, slot, op);
@@ -154,7 +156,7 @@ void things_address(struct world *w, struct op *op)
 		op->numbers[0] = origin;
 }
 
-/* --- Learning ------------------------------------------------------------------------ */
+/* --- Recording results ----------------------------------------------------------------------- */
 
 static void learn_written(struct thing *t, const struct op *op)
 {
@@ -197,7 +199,7 @@ void things_learn(struct world *w, const struct op *op, const struct thing_seen 
 	}
 }
 
-/* --- Looking ------------------------------------------------------------------------- */
+/* --- Reading the store ----------------------------------------------------------------------- */
 
 static uint64_t value_of(const uint8_t *bytes, size_t len, struct thing_seen *seen)
 {
@@ -260,7 +262,7 @@ void things_look(const struct store *store, const struct thing *t, const uint64_
 		ret->value = value_of(value.bytes, value.len, ret);
 }
 
-/* --- Making and freeing -------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct things *things_new(struct world *w)
 {

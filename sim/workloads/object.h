@@ -13,32 +13,35 @@
 enum thing_kind { THING_SESSION, THING_CAS, THING_KINDS };
 
 enum {
-	THINGS_MAX = 2048,  /* of one run */
-	THING_STREAMS = 2,  /* of a session, numbered from 1 */
-	THING_EVENTS = 128, /* of a stream in the life of its session */
-	THING_KEEPS = 6,    /* events that stay in a stream */
+	THINGS_MAX = 2048,  /* objects per run */
+	THING_STREAMS = 2,  /* streams per session, numbered from 1 */
+	THING_EVENTS = 128, /* events per stream over the session's lifetime */
+	THING_KEEPS = 6,    /* events retained per stream */
 };
 
+/* A short-lived session created by the simulated clients, and what they know about it. */
 struct thing {
 	enum thing_kind kind;
 	struct session_id id;
-	uint64_t create; /* the operation that makes it */
-	uint64_t writes; /* to it */
-	uint64_t ttl_ms; /* 0: for ever */
-	bool made;       /* clients were told that it is there ... */
-	bool over;       /* ... or that it is gone or finished, or cannot be made */
+	uint64_t create; /* ID of the operation that creates the object */
+	uint64_t writes; /* counter for the sequence numbers of its writes */
+	uint64_t ttl_ms; /* 0 if the object never expires */
+	bool made;       /* its creation was acknowledged */
+	bool over;       /* it is known to be gone, or its creation did not succeed */
 
-	/* What clients were told last. */
+	/* The latest values returned to any client. */
 	uint64_t revision;            /* THING_CAS */
-	uint64_t next[THING_STREAMS]; /* number of a stream's next event */
+	uint64_t next[THING_STREAMS]; /* next event number of each stream */
 };
 
-/* A thing as a node's state has it. */
+/* A stream event as read from one node's store. */
 struct thing_event {
 	uint64_t number;
 	uint64_t revision;
-	uint64_t op; /* that appended it */
+	uint64_t op; /* ID of the operation that appended the event */
 };
+
+/* The state of a workload session as read from one node's store. */
 struct thing_seen {
 	bool present;
 	uint64_t epoch;
@@ -46,25 +49,32 @@ struct thing_seen {
 	int64_t active_ms;
 	int64_t ttl_ms;
 	uint64_t value; /* THING_CAS: the operation that wrote it */
-	uint64_t first; /* oldest event of the stream; 0: no such stream */
-	uint64_t next;  /* the number of its next one; 0: no such stream */
+	uint64_t first; /* oldest retained event number, or 0 if the stream does not exist */
+	uint64_t next;  /* next event number, or 0 if the stream does not exist */
 	size_t n_events;
 	struct thing_event events[THING_KEEPS];
-	bool torn; /* some text is not as anybody wrote it */
+	bool torn; /* a value was read that no operation wrote */
 };
 
+/* Create the empty table of workload objects for a run. Release it with sim_objects_free(). */
 struct things *things_new(struct world *w);
+
+/* Free the table of workload objects. Accepts NULL. */
 void things_free(struct things *things);
 
-/* NULL: none with this number, which counts from 1. */
+/* Return the workload object with the given 1-based number, or NULL if there is none. */
 const struct thing *things_at(const struct world *w, uint64_t number);
+
+/* Return the number of workload objects generated so far in this run. */
 uint64_t things_count(const struct world *w);
 
-/* Choose what to do to which thing, or make one: kind, thing and numbers of op. */
+/* Generate a random operation that creates a workload object or uses an existing one. Sets the
+ * kind, target object and arguments of op. */
 void things_choose(struct world *w, struct op *op);
-/* What depends on the node that is asked: the owner. */
+/* If op takes a session owner as an argument, set it to the node that op is being sent to. */
 void things_address(struct world *w, struct op *op);
-/* A client knows the outcome. */
+/* Update the clients' shared knowledge of an object from a finished operation. `observed` is the
+ * result of a successful read and may otherwise be NULL. */
 void things_learn(struct world *w, const struct op *op, const struct thing_seen *seen);
 
 /* Read a session, including the events of stream numbers[0] after event numbers[1]. */

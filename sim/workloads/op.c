@@ -8,14 +8,14 @@
 #include "base/prng.h"
 #include "store/limits.h"
 
-/* Where in a command the operation's own value stands. */
+/* Field index for commands that do not carry the operation's value. */
 enum { NO_TEXT = COMMAND_TEXTS };
 
 static const struct {
 	const char *name;
 	bool reads;
-	enum command_type type; /* of a command that is made of numbers and texts */
-	unsigned text;          /* which of these the operation's value is */
+	enum command_type type; /* set for commands built by encode_fields() */
+	unsigned text;          /* index of the string field that carries the value */
 } kinds[OP_KINDS] = {
     [OP_CREATE] = {.name = "create"},
     [OP_PUT] = {.name = "put"},
@@ -81,7 +81,7 @@ bool op_sent(const struct op *op, const struct session_id *id, const struct comm
 	       memcmp(&cmd->id, id, sizeof *id) == 0;
 }
 
-/* --- Large texts --------------------------------------------------------------------- */
+/* --- Blobs ----------------------------------------------------------------------------------- */
 
 bool op_may_be_large(enum op_kind kind)
 {
@@ -109,7 +109,7 @@ uint64_t op_text(const uint8_t *bytes, size_t len)
 	if (len != sizeof id && len != OP_LARGE_BYTES)
 		return OP_TORN;
 	memcpy(&id, bytes, sizeof id);
-	/* Each word is like the one before it. */
+	/* The overlapping comparison checks that all words are equal. */
 	return memcmp(bytes, bytes + sizeof id, len - sizeof id) == 0 ? id : OP_TORN;
 }
 
@@ -125,7 +125,7 @@ void op_encode_part(struct buf *b, const struct command_head *head, const struct
 	command_fields(b, head, COMMAND_UPLOAD, upload, &f);
 }
 
-/* --------------------------------------------------------------------------------------- */
+/* --- Encoding -------------------------------------------------------------------------------- */
 
 static void encode_fields(struct buf *b, const struct command_head *head, const struct op *op,
                           const struct session_id *id)

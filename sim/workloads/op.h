@@ -1,7 +1,7 @@
-/* What clients ask: a table of all kinds, and the record of one operation.
+/* The operations that simulated store clients issue, and their encoding as commands.
  *
- * Registers are sessions of which each holds one value; what clients are told of them is judged
- * for linearizability. Everything else is about things (object.h). */
+ * A register is a session that holds a single value; operations on registers are checked for
+ * linearizability. All other operations apply to short-lived objects (object.h). */
 #ifndef SIM_WORKLOADS_OP_H
 #define SIM_WORKLOADS_OP_H
 
@@ -12,14 +12,14 @@
 #include "store/limits.h"
 
 enum op_kind {
-	OP_CREATE, /* a register */
+	OP_CREATE, /* create a register */
 	OP_PUT,
 	OP_READ,
 	OP_DELETE,
-	OP_COUNT, /* how many sessions there are */
+	OP_COUNT, /* count the sessions */
 
-	OP_OPEN, /* a session with a time to live */
-	OP_USE,  /* it is read, which lets it live on */
+	OP_OPEN, /* create a session with a TTL */
+	OP_USE,  /* read a session, which refreshes its TTL */
 	OP_CLAIM,
 	OP_END,
 	OP_APPEND,
@@ -34,62 +34,80 @@ enum op_kind {
 	OP_KINDS
 };
 
-/* What a client knows of an operation. */
+/* The outcome of an operation as seen by its client. OUTCOME_NONE means that it is still
+ * pending. */
 enum op_outcome { OUTCOME_NONE, OUTCOME_OK, OUTCOME_FAIL, OUTCOME_UNKNOWN };
 
+/* One store operation of a simulated client, covering all its attempts, and its result. */
 struct op {
-	uint64_t id; /* place in the list, from 1; also the value that it writes */
+	uint64_t id; /* 1-based; also the value that the operation writes */
 	enum op_kind kind;
 	unsigned client;
-	uint64_t process; /* of the history: a new one after each unknown outcome */
-	unsigned session; /* of a register */
-	uint64_t thing;   /* what it is about instead, from 1; 0: nothing */
-	uint64_t nth;     /* among the writes to what it is about, from 1: others count alike */
-	uint64_t numbers[COMMAND_NUMBERS]; /* that the command carries; of a read: what it wants */
-	unsigned node;                     /* asked last */
+	uint64_t process; /* process ID in the history; changes after each unknown outcome */
+	unsigned session; /* index of the target register */
+	uint64_t thing;   /* 1-based number of the target object, or 0 for a register */
+	uint64_t nth;     /* 1-based write number, unique only within the target */
+	uint64_t numbers[COMMAND_NUMBERS]; /* numeric arguments of the command or read */
+	unsigned node;                     /* node that received the latest attempt */
 	unsigned attempts;
 	int64_t invoked_us;
 	int64_t ended_us;
-	uint64_t floor; /* newest log index that any client had seen when this was invoked */
+	uint64_t floor; /* highest log index any client had seen at invocation */
 	enum op_outcome outcome;
-	enum store_result result; /* OK: of a write */
-	uint64_t revision;        /* log index where a write took effect; 0: unknown */
-	uint64_t index;           /* read: what had been applied when the store was read */
-	bool present;             /* read: what it is about exists */
-	uint64_t value;           /* read: the id of the put that wrote it; 0: no value */
+	enum store_result result; /* write: the store's result, if OUTCOME_OK */
+	uint64_t revision;        /* write: log index at which it took effect, or 0 if unknown */
+	uint64_t index;           /* read: the node's applied index */
+	bool present;             /* read: the target exists */
+	uint64_t value;           /* read: ID of the put that wrote the value, or 0 if unset */
 	uint64_t change;          /* read: the session's revision */
-	uint64_t epoch;           /* write or read: the session's */
-	uint64_t detail;          /* write: as the store answered */
-	uint64_t count;           /* count */
-	bool confirm;             /* read: by a round */
-	bool large;               /* write: its text is too long for one command */
-	uint64_t before;          /* the change of the same register before this; 0: none */
+	uint64_t epoch;           /* the session's epoch */
+	uint64_t detail;          /* write: command-specific result from the store */
+	uint64_t count;           /* OP_COUNT: number of sessions */
+	bool confirm;             /* read: requires a confirmation round */
+	bool large;               /* write: the value is too large for one command */
+	uint64_t before;          /* ID of the previous write to the same register, or 0 */
 };
 
+/* Return the name of an operation kind for the trace. The string is static. */
 const char *op_name(enum op_kind kind);
+
+/* Return true if operations of this kind only read the store. */
 bool op_reads(enum op_kind kind);
 
-/* What a retry of it is known by: 1, 2, 3, ... for each session and object, so that strangers use
- * the same; as sequences or as request ids. A create has random bits. */
+/* Buffer size for the request ID of an operation. */
 enum { OP_REQUEST_MAX = 24 };
+
+/* Set the fields of *header by which the store deduplicates retries of op. header->request_id
+ * points into `request`.
+ *
+ * Creates get a pseudorandom request ID. Other writes are numbered 1, 2, 3, ... per target, as a
+ * sequence number or a request ID, so that unrelated sessions deliberately use the same values. */
 void op_identify(const struct op *op, struct command_head *head, uint8_t request[OP_REQUEST_MAX]);
-/* The command is one of this operation, on what has this id. */
+/* Return true if cmd is an attempt at op: it targets session `id` and has op's request ID and
+ * sequence number. */
 bool op_sent(const struct op *op, const struct session_id *id, const struct command *cmd);
 
-/* What an operation writes is its id; a large text has it over and over again. */
+/* Size of a blob value. An operation normally writes its own ID; a blob repeats the ID to fill this
+ * size. */
 enum { OP_LARGE_BYTES = TEXT_BYTES_MAX + 1024 };
+
+/* Return true if operations of this kind write a value that can be uploaded as a blob. */
 bool op_may_be_large(enum op_kind kind);
-/* The id that a text is made of; OP_TORN: of several, or of none. */
+/* Returned by op_decode_value() for a value that no single operation wrote. */
 #define OP_TORN UINT64_MAX
+
+/* Return the ID of the operation that wrote a stored value, or OP_TORN if the value has an invalid
+ * length or mixes several IDs. */
 uint64_t op_text(const uint8_t *bytes, size_t len);
 
-/* Append the command that sends a part of the operation's large text before it. */
+/* Append to b the command that uploads one part (numbered from 0) of op's blob. The parts are sent
+ * before op's own command. */
 void op_encode_part(struct buf *b, const struct command_head *head, const struct op *op,
                     const struct session_id *upload, unsigned part);
-/* Of the whole text: what the operation's own command says. */
+/* Return the checksum of op's complete blob, for the header of the command that refers to it. */
 uint64_t op_text_sum(const struct op *op);
 
-/* Append the command of an operation on what has this id. */
+/* Append to b the store command that performs the write operation op on session `id`. */
 void op_encode(struct buf *b, const struct command_head *head, const struct op *op,
                const struct session_id *id);
 

@@ -9,36 +9,36 @@
 #include "sim/environment/process.h"
 
 enum {
-	WISHES_MAX = 8,             /* orders that wait at a time */
-	PATIENCE_US = 12000000,     /* an order that is not carried out is given up after this */
-	AGAIN_MIN_US = 200000,      /* between two attempts */
-	AGAIN_MAX_US = 1500000,     /* the same */
-	STUCK_US = 5000000,         /* a change that does not move is cancelled after this */
-	SAFE_PAUSE_US = 8000000,    /* nobody is made to go for so long after a disk was damaged */
-	AFTER_HEALING_US = 3000000, /* for so long he goes on with what he wanted before */
+	WISHES_MAX = 8,             /* maximum number of queued commands */
+	PATIENCE_US = 12000000,     /* a command is abandoned after this time */
+	AGAIN_MIN_US = 200000,      /* minimum delay between attempts */
+	AGAIN_MAX_US = 1500000,     /* maximum delay between attempts */
+	STUCK_US = 5000000,         /* a change without progress is canceled after this time */
+	SAFE_PAUSE_US = 8000000,    /* no removal or demotion this soon after disk damage */
+	AFTER_HEALING_US = 3000000, /* retries continue this long after faults are healed */
 };
 
-/* Something that he wants. */
+/* A queued operator command and its retry state. */
 struct wish {
 	bool used;
-	bool asked;      /* a node has the order and has not answered */
-	uint64_t number; /* tells its answers from those to others */
+	bool asked;      /* submitted to a node, which has not replied yet */
+	uint64_t number; /* matches replies to this job */
 	struct order order;
-	unsigned subject; /* node; w->n: none */
-	int64_t next_us;  /* of the next attempt */
-	int64_t until_us; /* he gives up then */
+	unsigned subject; /* index of the affected node, or w->n if none */
+	int64_t next_us;  /* time of the next attempt */
+	int64_t until_us; /* when the command is abandoned */
 };
 
 struct orders {
 	struct prng random;
 	struct wish wishes[WISHES_MAX];
 	uint64_t numbers;
-	uint64_t plan;   /* the change that was under way at the last look; 0: none */
-	uint64_t shape;  /* of the configuration then */
-	int64_t plan_us; /* something of it last moved */
+	uint64_t plan;   /* ID of the membership plan active at the last tick, or 0 */
+	uint64_t shape;  /* hash of the Raft configuration at the last tick */
+	int64_t plan_us; /* when the plan last made progress */
 };
 
-/* What an answer belongs to. */
+/* Callback context of a submitted operator command. */
 struct asking {
 	struct world *w;
 	struct node *node;
@@ -90,7 +90,7 @@ void operator_wants(struct world *w, const struct plan_fault *f)
 		memcpy(wish->order.other, w->nodes[f->b - 1].name, NODE_NAME_MAX);
 }
 
-/* --- What has to be done by hand ----------------------------------------------------- */
+/* --- Manual steps ---------------------------------------------------------------------------- */
 
 static bool admits(const struct wish *wish)
 {
@@ -115,7 +115,8 @@ static void set_aside(struct node *node)
 	process_start_in(node, 0);
 }
 
-/* A disk that is lost, found out or not, leaves no room for somebody else to go. */
+/* Return true if no disk is damaged or was damaged recently. A lost disk, detected or not, uses up
+ * the failure tolerance needed to remove a voter. */
 static bool is_safe(const struct world *w)
 {
 	for (unsigned i = 0; i < w->n; i++) {
@@ -125,7 +126,7 @@ static bool is_safe(const struct world *w)
 	return w->now_us - check_damaged_us(w) >= SAFE_PAUSE_US;
 }
 
-/* --- Orders -------------------------------------------------------------------------- */
+/* --- Commands -------------------------------------------------------------------------------- */
 
 static void again(struct world *w, struct wish *wish)
 {
@@ -161,7 +162,8 @@ static void answered(void *arg, enum status st, const char *text)
 		wish->used = false;
 		return;
 	}
-	/* As the answer says: the leader knows that it is no member any more. */
+	/* Follow the advice in the error: a removed member needs an empty data directory to
+	 * rejoin. */
 	if (st == ST_REFUSED && admits(wish) && strstr(text, "was a member before") != NULL)
 		set_aside(&w->nodes[wish->subject]);
 	again(w, wish);
@@ -204,7 +206,8 @@ static void ask(struct world *w, struct wish *wish)
 	process_wake(node);
 }
 
-/* A change whose subject is gone for good waits for ever: that is for him to see. */
+/* Cancel a membership change that has made no progress for STUCK_US. A change whose node is
+ * permanently down waits forever unless the operator intervenes. */
 static void watch_change(struct world *w)
 {
 	struct orders *o = w->orders;
@@ -222,7 +225,8 @@ static void watch_change(struct world *w)
 	}
 }
 
-/* When all is well again nothing new is begun. */
+/* Return true if the job should be dropped because the grace period after healing all faults has
+ * passed. Cancellations are exempt. */
 static bool is_too_late(const struct world *w, const struct wish *wish)
 {
 	return w->healed && wish->order.type != ORDER_CANCEL &&

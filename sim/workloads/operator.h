@@ -1,8 +1,8 @@
-/* The operator of a simulated cluster: what he wants done about the members, until it is.
+/* Simulated operator that carries out membership changes.
  *
- * He uses production's commands (core_order(), as api/api_members.c does) at any node that runs,
- * repeats what was not answered or has to wait, gives up after a while, and ends a change that
- * does not move. A member that was removed gets its directory set aside before it joins again. */
+ * It submits production commands (core_order(), as api/api_members.c does) to any running node,
+ * retries those that get no reply or must wait, gives up after a timeout, and cancels changes that
+ * make no progress. It resets the data directory of a removed member before adding it again. */
 #ifndef SIM_WORKLOADS_OPERATOR_H
 #define SIM_WORKLOADS_OPERATOR_H
 
@@ -10,16 +10,22 @@
 
 struct orders;
 
+/* Create the simulated operator of a run. Release it with operator_free(). */
 struct orders *operator_new(struct world *w);
+
+/* Free the simulated operator. */
 void operator_free(struct orders *o);
 
-/* The plan wants this of him. */
+/* Queue the membership command that fault plan entry f describes. The command is dropped if the
+ * queue is full. */
 void operator_wants(struct world *w, const struct plan_fault *f);
 
-/* Look after what is wanted. */
+/* Submit the queued membership commands that are due, drop expired ones, and cancel a stuck
+ * membership change. Called periodically. */
 void operator_act(struct world *w);
 
-/* True while a change of the members may be under way: nobody damages a disk then. */
+/* Return true if a membership change may be in progress. Disk damage is not injected during that
+ * time. */
 bool operator_busy(const struct world *w);
 
 #endif

@@ -13,23 +13,23 @@
 
 enum {
 	READERS = 4,
-	READ_US = 300,           /* between an answer and the next question */
-	PATIENCE_US = 2000000,   /* with a node that says nothing */
-	RETURN_MIN_US = 20000,   /* until a client connects again ... */
-	RETURN_MAX_US = 300000,  /* ... */
-	EVENTS_BYTES = 20,       /* of an answer: one or two events */
-	LATE_THING_PERCENT = 30, /* of readers go over to a newer session now and then */
+	READ_US = 300,           /* delay between a reply and the next request */
+	PATIENCE_US = 2000000,   /* how long to wait for a reply */
+	RETURN_MIN_US = 20000,
+	RETURN_MAX_US = 300000,
+	EVENTS_BYTES = 20,       /* fits one or two events */
+	LATE_THING_PERCENT = 30, /* chance of moving to a newer session after a timeout */
 };
 
 struct reader {
-	unsigned at;     /* place among the readers */
-	uint64_t thing;  /* a session; 0: none yet */
-	uint32_t stream; /* of it */
-	uint64_t after;  /* the last event that it was told */
+	unsigned at;     /* index into readers.list */
+	uint64_t thing;  /* object number of the session being followed, or 0 */
+	uint32_t stream; /* stream number within the session */
+	uint64_t after;  /* number of the last event received */
 	struct node *node;
-	uint64_t attempt; /* grows with each question: older answers and timers are void */
-	bool asked;       /* a question is under way */
-	bool fresh;       /* at this node: what it says first has to be confirmed */
+	uint64_t attempt; /* incremented per request to invalidate older replies and timers */
+	bool asked;       /* a request is awaiting its reply */
+	bool fresh;       /* the first read on a new node must be linearizable */
 };
 
 struct readers {
@@ -47,7 +47,7 @@ static void wait(struct world *w, struct reader *r, int64_t us)
 	world_at(w, w->now_us + us, EVENT_READER, r->at, r->attempt);
 }
 
-/* Go on elsewhere, in a moment. */
+/* Disconnect the reader and schedule a connection to a random node after a short delay. */
 static void leave(struct world *w, struct reader *r)
 {
 	r->asked = false;
@@ -72,7 +72,8 @@ static bool connect_to(struct world *w, struct reader *r)
 	return true;
 }
 
-/* A session that clients use; the newest ones have the most to say. */
+/* Choose a stream of a live session, preferring the newest sessions because they are the most
+ * active. Returns false if none was chosen. */
 static bool choose(struct world *w, struct reader *r)
 {
 	struct prng *p = &w->readers->random;
@@ -108,7 +109,7 @@ static void ask(struct world *w, struct reader *r)
 	q->confirm = r->fresh;
 	port_take(n->port, q);
 	process_wake(n);
-	/* It may have been answered, or sent away, at once. */
+	/* The request may have completed or been rejected synchronously. */
 	if (r->asked)
 		wait(w, r, PATIENCE_US);
 }
@@ -121,7 +122,7 @@ static void forget(struct reader *r)
 	port_take(r->node->port, q);
 }
 
-/* The node that it asked has nothing for it, or is wrong. */
+/* Fail the run if the reader's node already has the event that the reader is waiting for. */
 static void check_waiting(struct world *w, const struct reader *r)
 {
 	const struct thing *t = things_at(w, r->thing);
@@ -147,7 +148,7 @@ void readers_act(struct world *w, unsigned reader, uint64_t attempt)
 		return;
 	}
 	if (r->asked) {
-		/* Nothing was said for long, which is as it should be on a quiet stream. */
+		/* The request timed out, which is normal on an idle stream. */
 		check_waiting(w, r);
 		forget(r);
 		r->asked = false;

@@ -1,6 +1,6 @@
-/* Readers of event streams: each follows one at a node, through the messages of replica/ipc.h, and
- * goes on at another node when its own is gone or keeps silent. What they are told must be every
- * event behind the one before, in its order, whoever tells it. */
+/* Simulated event stream readers. Each follows one stream on a node through replica/ipc.h, and
+ * moves to another node if that one exits or becomes unresponsive. Readers verify that events
+ * arrive in order and without gaps, whichever node delivers them. */
 #ifndef SIM_WORKLOADS_READER_H
 #define SIM_WORKLOADS_READER_H
 
@@ -9,17 +9,25 @@
 struct port_reply;
 struct readers;
 
+/* Create the simulated stream readers of a run. Release them with readers_free(). */
 struct readers *readers_new(struct world *w);
+
+/* Free the simulated stream readers. */
 void readers_free(struct readers *r);
+
+/* Schedule the first connection of each stream reader. */
 void readers_start(struct world *w);
 
-/* EVENT_READER */
+/* Handle a stream reader's timer (EVENT_READER): time out its pending request, if any, and send the
+ * next. The event is ignored if `attempt` is no longer current. */
 void readers_act(struct world *w, unsigned reader, uint64_t attempt);
-/* A node's port says something; takes it. */
+/* Deliver an IPC reply from `node` to the stream reader that is waiting for it, if any. Frees
+ * `reply`. */
 void readers_told(struct node *node, struct port_reply *reply);
-/* A process is gone, and its connections with it. */
+/* Disconnect all stream readers from a node whose process has exited, and schedule their
+ * reconnection. */
 void readers_lost(struct node *node);
-/* Nobody waits for an event that his node has. */
+/* Fail the run if a stream reader is waiting for an event that its node has already applied. */
 void readers_check(struct world *w);
 
 #endif

@@ -1,5 +1,6 @@
-/* A session's own stream: somebody appends events to it, at any node, and its client reads them as
- * the official one does. It must hear each of them once, in their order. */
+/* Workload for the standalone GET stream of an MCP session. A writer appends events through random
+ * nodes, and the client reads them as the official SDK does. It must receive each event exactly
+ * once and in order. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -10,12 +11,12 @@
 #include "store/result.h"
 
 enum {
-	STREAM = 1, /* gateway/internal.h: MCP_FEED */
+	STREAM = 1, /* must match MCP_FEED in gateway/internal.h */
 	RETRY_US = 1000000,
-	WRITE_MAX_US = 1500000, /* between two events */
-	AGAIN_US = 20000,       /* where it is not known whether one was written */
+	WRITE_MAX_US = 1500000, /* maximum delay between two events */
+	AGAIN_US = 20000,       /* delay before retrying an append with an unknown outcome */
 	REFUSED_MAX = 2,
-	HEARD_US = 3000000, /* a client who is connected has an event after so long */
+	HEARD_US = 3000000, /* a connected client must get an event within this time */
 };
 
 /* --- Writing --------------------------------------------------------------------------------- */
@@ -41,7 +42,7 @@ static void on_written(struct state_call *call, enum status st, const struct sto
 		                        : AGAIN_US);
 }
 
-/* Under the same id until it is there. */
+/* The event number serves as the request ID, so that retries are deduplicated. */
 void feed_write(struct feed *f)
 {
 	const struct caller *c = f->caller;
@@ -97,7 +98,7 @@ static void take_stop(struct feed *f, const struct wire_part *p)
 		world_fail(w, CHECK_CALL_SESSION, "session %s lives, and its stream is unknown",
 		           f->caller->session);
 	f->refused = f->streams ? 0 : f->refused + 1;
-	/* A first GET that was refused is not tried again. */
+	/* The client does not retry if its initial GET is rejected. */
 	if (f->last[0] == '\0' || f->refused == REFUSED_MAX)
 		return;
 	caller_wait(f->caller, CALLER_READS, f->retry_us);
@@ -136,7 +137,7 @@ void feed_read(struct feed *f)
 	                                        .last_event = f->last[0] == '\0' ? NULL : f->last});
 }
 
-/* --- Its life -------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void feed_begin(struct feed *f)
 {

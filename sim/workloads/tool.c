@@ -12,13 +12,13 @@
 #include "sim/workloads/tool_state.h"
 
 enum {
-	CALLS_MAX = 1 << 15, /* of one run */
+	CALLS_MAX = 1 << 15, /* calls per simulation run */
 	STEP_MIN_US = 100,
 	TOOL_TEXT_MAX = 96,
 	VARIANTS = 3, /* few, so that some reruns match the first run */
 	FAIL_PERCENT = 50,
-	AWAY_US = 5000,       /* a paused node is looked at this often */
-	OUTLIVE_PERCENT = 50, /* of what was under way happens though nobody waits any more */
+	AWAY_US = 5000,       /* polling interval while the node is paused or stalled */
+	OUTLIVE_PERCENT = 50, /* chance that a canceled run still takes effect */
 };
 
 const struct tool tools_all[] = {
@@ -32,7 +32,7 @@ const struct tool tools_all[] = {
     {"recall", true, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
     {"confer", true, 3, 60000, 1, NULL, false, true, TOOL_STEADY},
     {"glance", true, 2, 300, 0, NULL, false, true,
-     TOOL_STEADY}, /* these two: quicker than a read */
+     TOOL_STEADY}, /* this tool and the next finish faster than a store read */
     {"prompt", true, 2, 300, 1, NULL, false, true, TOOL_STEADY},
     {"note", false, 3, 60000, 0, NULL, false, true, TOOL_STEADY},
     {"survey", true, 4, 300000, 2, NULL, false, false, TOOL_VARIES},
@@ -44,20 +44,20 @@ const struct tool tools_all[] = {
     {.name = NULL},
 };
 
-/* One run of a tool. */
+/* One execution of a simulated tool. */
 struct work {
 	struct queue link;
 	uint64_t id;
 	struct node *node;
-	struct call *call; /* NULL: nobody waits for it any more */
-	uint64_t number;   /* of the call */
-	unsigned variant;  /* see tools_answer() */
-	unsigned steps;    /* to be done */
-	unsigned done;     /* of them */
-	unsigned asked;    /* questions */
-	bool waits;        /* for the answer to the last one */
-	bool acted;        /* it had its effect */
-	uint64_t memory;   /* that it works with */
+	struct call *call; /* NULL once the call is canceled */
+	uint64_t number;   /* call number in the ledger */
+	unsigned variant;  /* see tools_expected_input() */
+	unsigned steps;    /* total number of steps */
+	unsigned done;     /* steps completed */
+	unsigned asked;    /* elicitations sent */
+	bool waits;        /* the latest elicitation has no response yet */
+	bool acted;        /* the side effect has been performed */
+	uint64_t memory;   /* tool state in use, or 0 if stateless */
 };
 
 struct offered {
@@ -68,10 +68,10 @@ struct offered {
 struct tools {
 	struct prng random;
 	struct queue works;
-	uint64_t last; /* work */
+	uint64_t last;
 	struct deed deeds[CALLS_MAX];
-	uint64_t n;                          /* of them */
-	struct offered at[SIM_NODES_MAX][2]; /* without memory, and with */
+	uint64_t n;                          /* number of ledger entries */
+	struct offered at[SIM_NODES_MAX][2]; /* per node: stateless, stateful */
 };
 
 static unsigned plan_level(const struct tool *tool)
@@ -90,7 +90,7 @@ unsigned tools_enabled(const struct world *w)
 	return n;
 }
 
-/* --- The ledger ------------------------------------------------------------------------------ */
+/* --- Ledger ---------------------------------------------------------------------------------- */
 
 uint64_t tools_new_call(struct world *w, const struct tool *tool)
 {
@@ -117,7 +117,8 @@ const struct deed *tools_deed(const struct world *w, uint64_t call)
 	return deed_of(w, call);
 }
 
-/* Of the call alone: a second run is as the first one. */
+/* Return a pseudorandom value that depends only on the call number and `salt`, so that a rerun
+ * behaves like the first run. */
 static uint64_t chance_of(uint64_t call, uint64_t what)
 {
 	struct prng p = {call << 8 | what};
@@ -171,7 +172,7 @@ static void act(struct world *w, struct work *work)
 		           d->effects, work->number);
 }
 
-/* --- Their work ------------------------------------------------------------------------------ */
+/* --- Execution ------------------------------------------------------------------------------- */
 
 static void work_free(struct work *work)
 {
@@ -227,7 +228,8 @@ static void on_answered(struct call *c, json_t *answers)
 	if (value != NULL)
 		world_fail(w, CHECK_CALL_STREAM,
 		           "call %" PRIu64 " gets the answer to another question", work->number);
-	/* There is none: the cluster could not keep the question, or its client left. */
+	/* There is no response: the cluster could not store the elicitation, or the client
+	 * disconnected. */
 	work_free(work);
 	call_fail(c, -1, "no answer");
 }
@@ -264,7 +266,7 @@ static struct work *find(const struct tools *t, uint64_t id)
 	return NULL;
 }
 
-/* Its node hears of the step. */
+/* Report a completed step to the gateway, then schedule the next step or finish the run. */
 static void tell(struct world *w, struct work *work)
 {
 	const struct tool *tool = deed_of(w, work->number)->tool;
@@ -308,7 +310,7 @@ void tools_act(struct world *w, uint64_t id)
 	process_stepped(node);
 }
 
-/* --- The provider ---------------------------------------------------------------------------- */
+/* --- Provider interface ---------------------------------------------------------------------- */
 
 static void begin(struct provider *p, struct call *c)
 {
@@ -335,15 +337,15 @@ static void begin(struct provider *p, struct call *c)
 	world_note(w, 440, work->number, d->runs);
 	world_tell(w, node, "tool", "%s %" PRIu64 " begins", d->tool->name, work->number);
 	w->stats.calls[SIM_CALL_AGAIN] += d->runs > d->wanted;
-	/* In the world of a tool that changes something twice is once too often, even if the first
-	 * run has done nothing yet. */
+	/* Starting a mutating tool twice violates at-most-once dispatch, even if the first run has
+	 * had no effect yet. */
 	if (!d->tool->read_only && d->runs > d->wanted)
 		world_fail(w, CHECK_CALL_ONCE, "%s begins for the %uth time for call %" PRIu64,
 		           d->tool->name, d->runs, work->number);
 	go_on(w, work);
 }
 
-/* It may be too late to stop what it does elsewhere. */
+/* Cancel a run. Cancellation may come too late to prevent its external side effect. */
 static void cancel(struct provider *p, struct call *c)
 {
 	struct work *work = c->work;

@@ -1,9 +1,10 @@
-/* Tools in virtual time behind provider/provider.h, and a ledger of what they did.
+/* Simulated tools that implement provider/provider.h in virtual time, and a ledger of their
+ * executions.
  *
- * Some only read, some change something; some are quick, some take seconds, say how far they are,
- * ask their user, or become tasks. What a tool does outside does not end with its node: an effect
- * may still happen after that died. Most tools behave identically on every run of a call; see
- * enum tool_behavior for the others. */
+ * Tools are read-only or mutating. Some are fast; others take seconds, report progress, send
+ * elicitations or become tasks. A tool's external side effect may still occur after its node has
+ * crashed. Most tools behave identically on every run of a call; see enum tool_behavior for the
+ * others. */
 #ifndef SIM_WORKLOADS_TOOL_H
 #define SIM_WORKLOADS_TOOL_H
 
@@ -19,41 +20,48 @@ enum tool_behavior {
 };
 #define TOOL_FAILURE "upstream failed after executing"
 
+/* Definition of a simulated MCP tool. */
 struct tool {
 	const char *name;
 	bool read_only;
-	unsigned steps_max;  /* of its work, at least one */
-	int64_t step_max_us; /* for each */
-	unsigned questions;  /* to its user, before the last step */
-	const char *tasks;   /* execution.taskSupport; NULL: it is none */
-	bool later;          /* ... from when it says so */
-	bool remembers;      /* something between calls of a client: sim/workloads/tool_state.h */
+	unsigned steps_max;  /* maximum number of steps per run; at least 1 */
+	int64_t step_max_us; /* maximum duration of a step */
+	unsigned questions;  /* number of elicitations sent before the last step */
+	const char *tasks;   /* execution.taskSupport, or NULL for "forbidden" */
+	bool later;          /* requests promotion to a task after its first step */
+	bool remembers;      /* keeps per-client state between calls; see tool_state.h */
 	enum tool_behavior behavior;
 };
-/* The last one has no name. */
+/* All simulated tools, terminated by an entry whose name is NULL. */
 extern const struct tool tools_all[];
 /* The number of leading entries of tools_all that the plan's `mcp` level enables. */
 unsigned tools_enabled(const struct world *w);
 
-/* One call of a client, however often it is sent. */
+/* What a simulated tool actually did for one client call, across all retries and failovers.
+ * Checkers compare this with what the client received. */
 struct deed {
 	const struct tool *tool;
-	unsigned wanted;         /* by its client: the same words again are another call */
-	unsigned runs;           /* begun */
-	unsigned effects;        /* of what changes something */
+	unsigned wanted;         /* times the client intentionally issued this identical call */
+	unsigned runs;           /* executions started */
+	unsigned effects;        /* side effects performed by a mutating tool */
 	unsigned failures;       /* runs that returned TOOL_FAILURE */
 	unsigned asked_variants; /* bit set of the variants that sent an elicitation */
 	unsigned ended_variants; /* bit set of the variants that returned a result */
-	uint64_t memory;         /* the newest that a run of it worked with; 0: none */
+	uint64_t memory;         /* newest tool state used by a completed run, or 0 */
 };
 
-/* Numbers from 1; its arguments are {"call": NUMBER}. */
+/* Add a call of `tool` to the ledger and return its 1-based number. The client passes it as the
+ * tool arguments {"call": NUMBER}. */
 uint64_t tools_new_call(struct world *w, const struct tool *tool);
-/* The same once more. */
+/* Record that the client intentionally repeats a call with identical arguments, which permits one
+ * more execution. */
 void tools_call_again(struct world *w, uint64_t call);
+
+/* Return the execution record for a call number obtained from tools_new_call(). */
 const struct deed *tools_deed(const struct world *w, uint64_t call);
-/* The user's answer to a question (numbered from 1). Each run of a TOOL_VARIES tool picks a
- * variant, which its elicitations name; other tools always use variant 0. */
+/* Return the value that the simulated user enters for a call's elicitation (numbered from 1). Each
+ * run of a TOOL_VARIES tool picks a variant and includes it in its elicitations; other tools always
+ * use variant 0. */
 uint64_t tools_answer(uint64_t call, unsigned question, unsigned variant);
 /* Whether some completed run of the call returned this text. */
 bool tools_returned(const struct world *w, uint64_t call, const char *text);
@@ -61,11 +69,17 @@ bool tools_returned(const struct world *w, uint64_t call, const char *text);
 void tools_check_released(const struct node *node);
 
 struct tools;
+
+/* Create the state of the simulated tools, with an empty ledger. Release it with tools_free(). */
 struct tools *tools_new(struct world *w);
+
+/* Free the ledger and all unfinished tool runs. */
 void tools_free(struct tools *t);
-/* Offer all of them at this node. */
+/* Add all simulated tools to the catalog of a starting node, and reset their per-client state on
+ * that node. */
 void tools_offer(struct node *node, struct catalog *into);
-/* EVENT_TOOL */
+/* Execute the next step of the tool run with the given ID (EVENT_TOOL). Does nothing if the run has
+ * ended. */
 void tools_act(struct world *w, uint64_t id);
 
 #endif

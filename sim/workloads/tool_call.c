@@ -1,4 +1,5 @@
-/* One call of an MCP client with a session, as its user sees it. */
+/* Client side of a simulated MCP tool call: request, elicitation, cancellation and stream
+ * resumption. */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>
@@ -8,16 +9,16 @@
 #include "sim/workloads/mcp_client.h"
 
 enum {
-	GAP_MAX_US = 400000,   /* between two of them */
-	RETRY_US = 1000000,    /* who was not told when to come back */
-	REFUSED_MAX = 2,       /* then it does not ask for the rest any more */
-	LATE_MIN_US = 1000000, /* somebody closes his laptop for so long, ... */
-	LATE_MAX_US = 6000000, /* ... or so */
+	GAP_MAX_US = 400000,   /* maximum delay between two calls */
+	RETRY_US = 1000000,    /* reconnect delay if the server specifies none */
+	REFUSED_MAX = 2,       /* consecutive failures before the client stops resuming */
+	LATE_MIN_US = 1000000, /* minimum time offline, as when a laptop is closed */
+	LATE_MAX_US = 6000000, /* maximum time offline */
 	LATE_PERCENT = 4,
 	CANCEL_PERCENT = 4,
-	AGAIN_PERCENT = 10,     /* say the same once more, ... */
-	TAKEN_US = 100000,      /* ... when the cluster knows that the first is over */
-	CANCELLED_US = 3000000, /* then the connection is of no use any more */
+	AGAIN_PERCENT = 10,     /* chance of repeating the previous request verbatim */
+	TAKEN_US = 100000,      /* time for the cluster to learn that a call has ended */
+	CANCELLED_US = 3000000, /* the connection is closed this long after canceling */
 	BODY_MAX = 4096,
 };
 
@@ -39,7 +40,7 @@ static void rest(struct tool_call *t)
 	tool_call_wait(t, prng_range(random_of(t), 0, GAP_MAX_US));
 }
 
-/* --- Its end --------------------------------------------------------------------------------- */
+/* --- Completion ------------------------------------------------------------------------------ */
 
 void tool_call_fail(struct tool_call *t, const char *why)
 {
@@ -76,7 +77,7 @@ void tool_call_take_end(struct tool_call *t, const json_t *message)
 		check_call_ended(t, text == NULL ? "" : text, result == NULL);
 }
 
-/* --- What its client says -------------------------------------------------------------------- */
+/* --- Sending --------------------------------------------------------------------------------- */
 
 static void post(struct tool_call *t, struct wire *wire, const struct buf *body)
 {
@@ -127,7 +128,8 @@ static void cancel(struct tool_call *t)
 	tool_call_wait(t, CANCELLED_US);
 }
 
-/* Who has no session may hear a question again, until his answer is there. */
+/* Return true if `params` is the call's next elicitation. A sessionless client may also receive the
+ * previous one again, until its response has been recorded. */
 static bool is_next_question(const struct tool_call *t, const json_t *params)
 {
 	const json_int_t n = json_integer_value(json_object_get(params, "question"));
@@ -179,14 +181,14 @@ static void on_side(struct wire *wire, const struct wire_part *p)
 		return;
 	world_tell(wire->world, NULL, "call-", "c%u: message for call %" PRIu64 ": HTTP %u %s",
 	           t->caller->at + 1, t->number, p->code, p->bytes);
-	t->silenced = true; /* it does not say that again */
+	t->silenced = true; /* the client does not retry the POST */
 	if (p->code == 404)
 		tool_call_fail(t, "its session is unknown");
 	else if (!t->cancelled)
 		tool_call_fail(t, "what its client said was refused");
 }
 
-/* --- What it is told ------------------------------------------------------------------------- */
+/* --- Receiving ------------------------------------------------------------------------------- */
 
 static void take_progress(struct tool_call *t, const json_t *params)
 {
@@ -241,7 +243,7 @@ static void take_event(struct tool_call *t, const struct wire_part *p)
 		take_message(t, words.data);
 }
 
-/* --- Coming back ----------------------------------------------------------------------------- */
+/* --- Resumption ------------------------------------------------------------------------------ */
 
 static void return_in(struct tool_call *t, int64_t us)
 {
@@ -263,7 +265,8 @@ static void ask_for_rest(struct tool_call *t)
 	                                        .last_event = t->last});
 }
 
-/* The connection is over, and the answer is not there. */
+/* Handle the end of the call's connection. If the response is still outstanding, schedule
+ * resumption if possible, or fail the call. */
 static void take_stop(struct tool_call *t, bool broken)
 {
 	if (t->ended || t->cancelled) {
@@ -317,9 +320,10 @@ static void on_told(struct wire *wire, const struct wire_part *p)
 		take_stop(t, p->news == WIRE_BROKEN);
 }
 
-/* --- Time ------------------------------------------------------------------------------------ */
+/* --- Timers ---------------------------------------------------------------------------------- */
 
-/* Who counts his ids from 0 again may say the very same as before: that is another call. */
+/* Randomly decide whether to repeat the previous request verbatim. A client that restarts its
+ * request IDs can do this, and the gateway must treat it as a new call. */
 static bool is_said_again(const struct tool_call *t)
 {
 	const struct caller *c = t->caller;
@@ -374,7 +378,7 @@ static void start(struct tool_call *t)
 		tool_call_wait(t, prng_range(random_of(t), 0, GAP_MAX_US));
 }
 
-/* In the midst of it: its user changes his mind, or goes away for a while. */
+/* Interrupt an active call: the user either cancels it or goes offline for a while. */
 static void disturb(struct tool_call *t)
 {
 	const int64_t away_us = prng_range(random_of(t), LATE_MIN_US, LATE_MAX_US);

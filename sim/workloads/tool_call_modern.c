@@ -1,5 +1,5 @@
-/* The same without a session, 2026-07-28: questions are answered by sending the call again with
- * what names its place, tasks are asked after at any node. */
+/* Client side of a simulated sessionless tool call (MCP 2026-07-28). The client responds to an
+ * input request by resending the call with its requestState, and polls tasks on any node. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -7,13 +7,14 @@
 #include "sim/workloads/mcp_client.h"
 
 enum {
-	ANSWER_US = 50000, /* a user answers */
+	ANSWER_US = 50000, /* maximum time the user takes to respond */
 	CANCEL_PERCENT = 4,
-	POLL_US = 500000, /* mcp_tasks.c: pollIntervalMs */
+	POLL_US = 500000, /* matches the gateway's pollIntervalMs */
 	BODY_MAX = 4096,
 };
 
-/* method is followed by its parameters; what every request says comes behind them. */
+/* Send a JSON-RPC request with the members in `params`, followed by the _meta that every
+ * sessionless request carries. Closes `params`. */
 static void post(struct tool_call *t, const char *method, const char *name, struct buf *params)
 {
 	const struct caller *c = t->caller;
@@ -22,7 +23,7 @@ static void post(struct tool_call *t, const char *method, const char *name, stru
 	buf_init(&body, BODY_MAX);
 	t->id = t->caller->next_id++;
 	t->state = CALL_ASKS;
-	t->progress = -1; /* told under the new id */
+	t->progress = -1; /* progress restarts under the new request ID */
 	t->streams = false;
 	buf_printf(&body,
 	           "{\"jsonrpc\":\"2.0\",\"id\":%" PRIu64 ",\"method\":\"%s\",\"params\":{%s,"
@@ -35,7 +36,7 @@ static void post(struct tool_call *t, const char *method, const char *name, stru
 	               ? ",\"extensions\":{\"" MCP_META("tasks") "\":{}}"
 	               : "");
 	(void)buf_text(&body);
-	wire_close(&t->wire); /* the end of a stream may be on its way */
+	wire_close(&t->wire); /* the previous stream may not have ended yet */
 	wire_ask(&t->wire, &(struct wire_words){.verb = VERB_POST,
 	                                        .version = mcp_version_name(c->version),
 	                                        .method = method,
@@ -97,7 +98,7 @@ static void return_in(struct tool_call *t, int64_t us)
 	tool_call_wait(t, us);
 }
 
-/* --- What it is told ------------------------------------------------------------------------- */
+/* --- Receiving ------------------------------------------------------------------------------- */
 
 static void keep_place(struct tool_call *t, const json_t *place)
 {
@@ -149,12 +150,12 @@ void modern_take(struct tool_call *t, const json_t *message)
 void modern_stop(struct tool_call *t, unsigned code)
 {
 	if (t->state == CALL_RETURNS)
-		return; /* it was told what it has to do */
+		return; /* the next request is already scheduled */
 	if (code == 400 || code == 404 || t->streams)
 		tool_call_fail(t, t->streams ? "its stream ended" : "its place is gone");
 	else if (t->place[0] == '\0')
 		tool_call_fail(t, code == 503 ? "it was refused"
 		                              : "its connection ended before the answer");
-	else /* it names a place: its client may ask again */
+	else /* a request with a requestState or task ID can be retried */
 		return_in(t, POLL_US);
 }

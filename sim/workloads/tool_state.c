@@ -11,7 +11,7 @@ struct memory {
 	struct call_owner owner;
 	const struct node *node;
 	uint64_t number;
-	bool here; /* it is taken for the one that counts */
+	bool here; /* the node considers this the client's current state */
 	bool used;
 };
 
@@ -40,7 +40,7 @@ void memories_free(struct memories *m)
 	free(m);
 }
 
-/* The newest of this client at this node; NULL: none. */
+/* Return the client's newest tool state on this node, or NULL if there is none. */
 static struct memory *find(const struct node *node, const struct call_owner *c)
 {
 	struct memories *all = node->world->memories;

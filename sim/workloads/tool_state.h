@@ -1,5 +1,5 @@
-/* What tools remember for their clients, and at which node: the truth that placement is checked
- * against (gateway/placement.c). */
+/* Tracks which node holds the per-client state of stateful simulated tools. This is the ground
+ * truth against which placement (gateway/placement.c) is checked. */
 #ifndef SIM_WORKLOADS_TOOL_STATE_H
 #define SIM_WORKLOADS_TOOL_STATE_H
 
@@ -8,14 +8,22 @@
 
 struct memories;
 
+/* Create an empty registry of per-client tool state. Release it with tool_states_free(). */
 struct memories *memories_new(void);
+
+/* Free the registry of per-client tool state and all its entries. */
 void memories_free(struct memories *m);
-/* Its process is new, and remembers nothing. */
+/* Mark all tool state on the node as lost. Called when its process starts. */
 void memory_begin(struct node *node);
-/* As struct provider_memory has it. */
+/* Create new tool state on `node` for the client identified by `key` (see struct provider_memory).
+ * Fails the run if the client has used earlier state and state_lost is not set. */
 void memory_arrive(struct node *node, const struct call_owner *c, bool forgot);
+
+/* Discard the tool state that `node` holds for the client identified by `key`, if any. */
 void memory_leave(struct node *node, const struct call_owner *c);
-/* A call works with it. Returns which one it is: later ones have greater numbers. */
+/* Record that a call uses a client's tool state on `node`. Returns the state's generation, which is
+ * higher for state created later. Fails the run and returns 0 if the node does not hold the
+ * state. */
 uint64_t memory_use(struct node *node, const struct call_owner *c);
 
 #endif

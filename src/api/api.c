@@ -236,7 +236,7 @@ const struct api_entry *api_find(const char *module, const char *function, unsig
 	return NULL;
 }
 
-/* Copy a term into another arena through its external form. */
+/* Copy a term into another arena by encoding and decoding it. Returns NULL on failure. */
 static const struct term *copy_term(struct arena *a, const struct term *t)
 {
 	const struct term *copy = NULL;
@@ -262,7 +262,7 @@ static bool copy_args(struct api_call *call, const struct term *const args[])
 	return true;
 }
 
-/* --- Counting ---------------------------------------------------------------------------- */
+/* --- Metrics --------------------------------------------------------------------------------- */
 
 static enum metric_operation session_operation(const char *function)
 {
@@ -290,7 +290,7 @@ static enum metric_operation operation_of(const struct api_entry *entry)
 	return OPERATION_OTHER;
 }
 
-/* What an operator does to bring a cluster back together. */
+/* Return true if the function counts as a manual intervention to repair the cluster. */
 static bool is_order(const struct api_entry *entry)
 {
 	return entry->handler == api_order || entry->handler == api_found ||
@@ -308,7 +308,7 @@ static void count_answer(const struct api_call *call, enum metric_outcome outcom
 	                  call->host->ops->now_us(call->host->arg) - call->began_us);
 }
 
-/* --- Calling ----------------------------------------------------------------------------- */
+/* --- Call dispatch --------------------------------------------------------------------------- */
 
 void api_call(struct api_host *host, const struct api_entry *entry, const struct term *const args[],
               const struct api_caller *caller, api_done_cb done, void *arg)
@@ -333,17 +333,17 @@ void api_call(struct api_host *host, const struct api_entry *entry, const struct
 	if (copy_args(call, args))
 		entry->handler(host, call);
 	else
-		api_badarg(call); /* funs and the like have no external form here */
+		api_badarg(call); /* some terms, such as funs, cannot be encoded */
 }
 
-/* {error, _}, as all functions say no. */
+/* Return true if value has the form {error, _}. */
 static bool is_error(const struct term *value)
 {
 	return value != NULL && term_type(value) == TERM_TUPLE && term_tuple_size(value) == 2 &&
 	       term_is_atom(term_element(value, 0), "error");
 }
 
-/* What the endpoint counts by the reason of an {error, _}; others are failures. */
+/* Maps error reasons to metric outcomes. Unlisted reasons count as OUTCOME_FAILED. */
 static const struct {
 	const char *reason;
 	enum metric_outcome outcome;
@@ -364,7 +364,7 @@ enum metric_outcome api_outcome(bool ok, const struct term *value)
 		return OUTCOME_OK;
 	if (ok && value != NULL)
 		reason = term_element(value, 1);
-	/* {Reason, Text} */
+	/* Unwrap {Reason, Text}. */
 	if (reason != NULL && term_type(reason) == TERM_TUPLE && term_tuple_size(reason) == 2)
 		reason = term_element(reason, 0);
 	for (size_t i = 0; reason != NULL && i < sizeof reasons / sizeof reasons[0]; i++) {

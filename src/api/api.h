@@ -1,8 +1,8 @@
-/* The API registry: one table of functions, four endpoints to it.
+/* Registry of the functions that a node exposes to operators, Erlang nodes (rpc, erpc, erl_call),
+ * erlmcp-admin and the MCP admin tools.
  *
- * What an operator, a real Erlang node (rpc, erpc, erl_call), erlmcp-admin or an MCP operator
- * tool can do is a line here: module, function, arity, help, handler. A handler answers exactly
- * once, now or later, from the loop's thread. */
+ * Each function is one table entry with its module, name, arity, help text and handler. A handler
+ * replies exactly once, synchronously or later, on the event loop thread. */
 #ifndef API_H
 #define API_H
 
@@ -20,76 +20,93 @@ struct api_host;
 struct api_call;
 
 enum {
-	API_ARGS_MAX = 8,          /* the widest function of the registry has fewer */
-	API_MEMORY_MAX = 64 << 20, /* arguments, scratch and result of one call */
+	API_ARGS_MAX = 8,          /* upper bound on the arity of a registered function */
+	API_MEMORY_MAX = 64 << 20, /* bytes per call for arguments, scratch and result */
 };
 
+/* Implementation of a registered function. It must complete the call exactly once, with
+ * api_reply(), api_error() or api_raise(). */
 typedef void (*api_handler)(struct api_host *host, struct api_call *call);
 
-/* value lives until the callback returns. ok = false: an error exception with that reason. */
+/* Completion callback of api_call(). If ok is true, value is the result. Otherwise it is the reason
+ * of an Erlang error exception, or NULL if out of memory. value is valid until the callback
+ * returns. */
 typedef void (*api_done_cb)(void *arg, bool ok, const struct term *value);
 
-/* The reply of a write that took effect, and of a query of the state; NULL: out of memory. */
+/* Callbacks that build the reply to an API call, from the result of a successful write or by
+ * querying the store. They return NULL if out of memory. */
 typedef const struct term *(*api_wrote)(struct api_call *call, const struct store_answer *answer);
 typedef const struct term *(*api_query)(struct api_call *call, const struct store *store);
 
+/* A registered function, identified as in Erlang by module:function/arity. */
 struct api_entry {
 	const char *module;
 	const char *function;
 	unsigned arity;
 	const char *args; /* argument names, for help: "Id, Key, Value" */
-	const char *doc;  /* one sentence, for help */
+	const char *doc;  /* short description, for help */
 	api_handler handler;
 };
 
-/* Who calls, as far as that matters: an Erlang node in one life of it. */
+/* The Erlang node that made an API call. The creation number distinguishes restarts of a node with
+ * the same name. */
 struct api_caller {
-	char node[NODE_NAME_MAX]; /* "": none */
+	char node[NODE_NAME_MAX]; /* empty if the caller is not an Erlang node */
 	uint32_t creation;
 };
 
+/* An API call in progress. Allocated by api_call() and freed when the handler replies. */
 struct api_call {
 	const struct api_entry *entry;
 	struct api_host *host;
 	struct api_caller caller;
 	struct arena arena;                    /* arguments, scratch and result */
-	const struct term *args[API_ARGS_MAX]; /* entry->arity of them, in the arena */
+	const struct term *args[API_ARGS_MAX]; /* entry->arity terms, in the arena */
 	api_done_cb done;
 	void *arg;
-	struct state_call write; /* scratch: a write, its object's id first of all */
-	api_wrote wrote;         /* how it replies; NULL: ok */
-	struct state_look read;  /* scratch: a read */
-	api_query query;         /* what it asks */
+	struct state_call write; /* store write; reads also use write.id */
+	api_wrote wrote;         /* if NULL, a write replies with ok */
+	struct state_look read;  /* store read */
+	api_query query;         /* builds query_result during the read */
 	const struct term *found;
-	uint64_t numbers[2]; /* scratch: of a query */
-	void *work;          /* scratch: the handler's own, in the arena */
-	int64_t began_us;    /* when it was called */
+	uint64_t numbers[2]; /* numeric parameters of the query */
+	void *work;          /* private to the handler, in the arena */
+	int64_t began_us;    /* monotonic start time */
 };
 
-/* The entry for module:function/arity, or NULL. Safe from any thread. */
+/* Return the registry entry for module:function/arity, or NULL if there is none. Thread-safe. */
 const struct api_entry *api_find(const char *module, const char *function, unsigned arity);
 
-/* The first argument, counted from 1, that is not what this function takes, and what it takes, in
- * words; 0: the names of its arguments do not tell. */
+/* Find the argument that caused a badarg error, inferring the expected types from the argument
+ * names in entry. Returns its 1-based position and sets *ret_expected to a static description of
+ * the type. Returns 0 if no invalid argument can be identified. */
 unsigned api_wrong_argument(const struct api_entry *entry, const struct term *const args[],
                             const char **ret_wanted);
 
-/* Visit the whole table, in its order. */
+/* Return the registry entry at index i, or NULL if i is past the end of the table. */
 const struct api_entry *api_at(size_t i);
 
-/* Call it; caller: NULL: no Erlang node. Copies both and the arguments. done comes exactly once,
- * possibly before this returns. */
+/* Invoke a registered function. args and caller are copied; caller is NULL unless the call comes
+ * from an Erlang node. done is called exactly once, possibly before this function returns. */
 void api_call(struct api_host *host, const struct api_entry *entry, const struct term *const args[],
               const struct api_caller *caller, api_done_cb done, void *arg);
 
-/* Handlers end with one of these; call is gone afterwards. NULL stands for "out of memory". */
+/* Complete an API call with the given result and free the call. A NULL value reports an
+ * out-of-memory failure. */
 void api_reply(struct api_call *call, const struct term *value);
-/* As what an answer is counted. ok false: value is the reason of an exception, or NULL. */
+/* Classify the result of an API call for metrics. If ok is false, value is the exception reason or
+ * NULL. */
 enum metric_outcome api_outcome(bool ok, const struct term *value);
+
+/* Complete an API call with an Erlang error exception and free the call. A NULL reason reports an
+ * out-of-memory failure. */
 void api_raise(struct api_call *call, const struct term *reason);
+
+/* Complete an API call with a badarg (invalid argument) exception and free the call. */
 void api_badarg(struct api_call *call);
 
-/* {error, Reason}, the shape of refusals that a caller is expected to handle. */
+/* Complete an API call with {error, Reason} and free the call. Use this for failures that the
+ * caller is expected to handle. */
 void api_error(struct api_call *call, const struct term *reason);
 
 /* Handlers, by file: api_erlang.c, api_members.c, api_session.c, api_streams.c. */

@@ -1,5 +1,5 @@
-/* Which argument of a call was wrong, for who typed it: by the names that the registry gives them.
- */
+/* Diagnostics for badarg errors: identifies the invalid argument from the argument names in the API
+ * registry. */
 #include <string.h>
 
 #include "api/api.h"
@@ -40,7 +40,7 @@ static bool is_atom(const struct term *t)
 	return term_type(t) == TERM_ATOM;
 }
 
-/* Names that mean the same everywhere; what has another one is not judged. */
+/* Argument names that imply the same type in every function. Other arguments are not checked. */
 static const struct {
 	const char *name;
 	bool (*fits)(const struct term *t);

@@ -1,5 +1,5 @@
-/* What operators ask of the cluster, one fact at a time: all of it from the status, so that every
- * endpoint says the same. */
+/* Cluster status queries for operators. Results are derived from the status JSON, so that all
+ * endpoints agree. */
 #include <assert.h>
 #include <jansson.h>
 #include <string.h>
@@ -9,7 +9,7 @@
 #include "erlang/term/term_json.h"
 #include "replica/core_consistency.h"
 
-/* One question: the value of the answer; NULL: out of memory. */
+/* Compute the result of a query from the status JSON. Returns NULL if out of memory. */
 typedef const struct term *(*pick)(struct api_call *call, const json_t *status);
 
 static const struct term *ok_of(struct api_call *call, const struct term *value)
@@ -36,7 +36,7 @@ static const struct term *whole(struct api_call *call, const json_t *status)
 	return ok_of(call, term_of_json(&call->arena, status, TERM_JSON_OURS));
 }
 
-/* Names of members that vote, or do not. */
+/* Return {ok, Names} with either the voting or the non-voting members. */
 static const struct term *members(struct api_call *call, const json_t *status, bool voters)
 {
 	const struct term *items[MEMBERS_MAX];
@@ -115,7 +115,7 @@ static const struct term *get_digest(struct api_call *call, const json_t *status
 	return ok_of(call, value);
 }
 
-/* Both ways, as the matrix tells. */
+/* Return true if the reachability matrix shows a and b connected in both directions. */
 static bool connected(const json_t *status, const char *a, const char *b)
 {
 	const json_t *e;
@@ -133,7 +133,8 @@ static bool connected(const json_t *status, const char *a, const char *b)
 	return ways == 2;
 }
 
-/* side[i]: the lowest member that i is connected with, by way of others too. */
+/* Group the members into partitions. Sets side[i] to the lowest index of any member connected to
+ * member i, directly or transitively. Returns the number of members. */
 static size_t find_sides(const json_t *status, size_t side[MEMBERS_MAX])
 {
 	const json_t *list = json_object_get(status, "members");

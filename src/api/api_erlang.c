@@ -1,11 +1,11 @@
-/* Handlers that answer as their namesakes in Erlang/OTP do. */
+/* Handlers that emulate the Erlang/OTP functions of the same name. */
 #include <stdio.h>
 #include <string.h>
 
 #include "api/api.h"
 #include "api/host.h"
 
-enum { NODES_MAX = MEMBERS_MAX + 256 }; /* members and connected foreign nodes */
+enum { NODES_MAX = MEMBERS_MAX + 256 }; /* members plus connected non-member nodes */
 
 void api_node(struct api_host *host, struct api_call *call)
 {
@@ -63,7 +63,7 @@ void api_nodes(struct api_host *host, struct api_call *call)
 	reply_names(&list);
 }
 
-/* Foreign nodes are never visible: this node is hidden to them, and they to its cluster. */
+/* Non-member nodes are never listed as visible: their connections are hidden on both sides. */
 void api_nodes_of(struct api_host *host, struct api_call *call)
 {
 	const struct term *kind = call->args[0];
@@ -113,7 +113,7 @@ static void named(void *arg, const struct net_name *names, size_t n, const char 
 	struct arena *a = &call->arena;
 	const struct term *list = term_nil(a);
 
-	(void)why; /* Erlang says no more than {error, address} */
+	(void)why; /* OTP reports only {error, address} */
 	if (names == NULL) {
 		api_error(call, term_atom(a, "address"));
 		return;

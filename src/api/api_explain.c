@@ -1,5 +1,5 @@
-/* erlmcp_split_brain_detector and erlmcp_flight_recorder: what this node thinks of the partition,
- * why, and what it saw. */
+/* Diagnostic API functions: the explanation of the node's state, flight recorder events, upstream
+ * status and help. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>

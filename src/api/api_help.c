@@ -186,7 +186,7 @@ const struct api_help *api_help_of(const char *module, const char *function)
 	return NULL;
 }
 
-/* A sentence in lines of at most 80 columns, each behind the indent. */
+/* Append s to b, indented and wrapped at 80 columns. */
 static void wrap(struct buf *b, const char *s, size_t indent)
 {
 	enum { WIDTH = 80 };
@@ -207,7 +207,8 @@ static void wrap(struct buf *b, const char *s, size_t indent)
 	}
 }
 
-/* An entry that is the first of its module; the table keeps them together or not. */
+/* Return true if the entry at index is the first of its module. A module's entries need not be
+ * adjacent. */
 static bool is_first(size_t at)
 {
 	for (size_t i = 0; i < at; i++) {
@@ -264,7 +265,7 @@ bool api_help_text(const char *module, const char *function, struct buf *b)
 	return found;
 }
 
-/* --- doc/reference/api.md ------------------------------------------------------------ */
+/* --- Markdown reference ---------------------------------------------------------------------- */
 
 static void markdown_entry(const struct api_entry *e, struct buf *b)
 {
@@ -275,7 +276,7 @@ static void markdown_entry(const struct api_entry *e, struct buf *b)
 		buf_printf(b, "\n\n");
 		return;
 	}
-	/* What only Erlang nodes can ask for is no command. */
+	/* Functions that only Erlang nodes can call have no `erlmcp eval` example. */
 	if (strncmp(h->example, "erpc:", 5) == 0)
 		buf_printf(b, " %s\n\n    %s\n\n", h->more, h->example);
 	else

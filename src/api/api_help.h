@@ -1,5 +1,5 @@
-/* Help on the functions of the registry: for `help(Module)` in `erlmcp eval`, for
- * `erlmcp functions`, and for doc/reference/api.md, which is made of it. */
+/* Help text for the API functions. Used by `help(Module)` in `erlmcp eval`, by `erlmcp functions`,
+ * and to generate doc/reference/api.md. */
 #ifndef API_HELP_H
 #define API_HELP_H
 
@@ -7,23 +7,24 @@
 
 #include "base/buf.h"
 
-/* More on a function, whatever its arity. */
+/* Extended help for an API function, shared by all of its arities. */
 struct api_help {
 	const char *module;
 	const char *function;
 	const char *more;    /* one or two sentences */
-	const char *example; /* as one would type it behind `erlmcp eval` */
-	const char *section; /* of the runbooks; "" where they say nothing about it */
+	const char *example; /* example expression for `erlmcp eval` */
+	const char *section; /* related runbook section, or "" */
 };
 
-/* NULL: there is none. */
+/* Return the extended help for module:function, or NULL if there is none. */
 const struct api_help *api_help_of(const char *module, const char *function);
 
-/* All modules, a module's functions, or one function: what is NULL is not asked for. False: there
- * is no such thing. */
+/* Append help text to b: the list of modules if module is NULL, the module's functions if function
+ * is NULL, and otherwise the description of one function. Returns false if the module or function
+ * does not exist. */
 bool api_help_text(const char *module, const char *function, struct buf *b);
 
-/* doc/reference/api.md */
+/* Append the API reference (doc/reference/api.md) to b in Markdown format. */
 void api_help_markdown(struct buf *b);
 
 #endif

@@ -10,12 +10,12 @@
 #include "api/host.h"
 
 enum {
-	PAGE_ITEMS = 1000,      /* of list(After): 50 KiB as text */
-	PAGE_ITEMS_MAX = 10000, /* half a megabyte: a moment of the node's time */
+	PAGE_ITEMS = 1000,      /* default page size; 50 KiB as text */
+	PAGE_ITEMS_MAX = 10000, /* about 500 KB; bounds the time the loop is blocked */
 	HINT_MAX = 128
 };
 
-/* Places in call->numbers. */
+/* Indexes into call->query_args. */
 enum { COUNT, FROM_FIRST };
 
 struct listed {
@@ -38,7 +38,7 @@ static void on_session(void *arg, const struct session_view *session)
 	add(list, &session->id, state_id_term(list->arena, &session->id));
 }
 
-/* {error, {limit, Text}} */
+/* Build the {error, {limit, Text}} reply for a list that requires pagination. */
 static const struct term *too_long(struct arena *a, size_t all)
 {
 	char text[HINT_MAX];
@@ -51,7 +51,7 @@ static const struct term *too_long(struct arena *a, size_t all)
 	                   term_tuple2(a, term_atom(a, "limit"), term_string(a, text)));
 }
 
-/* {ok, Page, Next} */
+/* Build the {ok, Page, Next} reply. */
 static const struct term *page_of(const struct listed *list, bool more)
 {
 	struct arena *a = list->arena;
@@ -84,7 +84,8 @@ static const struct term *query_sessions(struct api_call *call, const struct sto
 	                               : page_of(&list, list.n == max);
 }
 
-/* After: an id, or the atom first; Count: 1 to PAGE_ITEMS_MAX. */
+/* Parse the arguments After (an ID or the atom first) and Count (1 to PAGE_ITEMS_MAX). On failure,
+ * complete the call and return false. */
 static bool take_page(struct api_call *call)
 {
 	const unsigned arity = call->entry->arity;

@@ -1,4 +1,5 @@
-/* erlmcp_cluster_membership: orders about the members, and RB-010's resets of the live view. */
+/* erlmcp_cluster_membership: membership commands, and the membership view resets used by runbook
+ * RB-010. */
 #include <assert.h>
 #include <ctype.h>
 #include <string.h>
@@ -6,7 +7,8 @@
 #include "api/api.h"
 #include "api/host.h"
 
-/* {ok, Text}, also when it is so already; {error, {Reason, Text}}: refused. */
+/* Reply with {ok, Text} if the command succeeded or was already in effect, and otherwise with
+ * {error, {Reason, Text}}. */
 static void ordered(void *arg, enum status st, const char *text)
 {
 	struct api_call *call = arg;
@@ -33,14 +35,14 @@ static bool take_name(const struct term *t, char ret[NODE_NAME_MAX])
 	       strchr(ret, '@') != NULL;
 }
 
-/* By function and arity: what is ordered, and which argument is whom. */
+/* Maps each API function to its membership command and the positions of its node arguments. */
 static const struct order_call {
 	const char *function;
 	unsigned arity;
 	enum order_type type;
 	enum plan_kind kind;
-	int subject; /* argument; -1: this node, or nobody */
-	int other;   /* argument; -1: nobody */
+	int subject; /* index of the target node; -1 defaults to this node */
+	int other;   /* index of the node to replace, or -1 */
 } order_calls[] = {
     {"join", 1, ORDER_PLAN, PLAN_JOIN, 0, -1},
     {"join", 2, ORDER_PLAN, PLAN_JOIN, 0, -1},
@@ -65,7 +67,7 @@ static const struct order_call *order_call_of(const struct api_entry *entry)
 	return &order_calls[i];
 }
 
-/* join/2 */
+/* Parse the Role argument of join/2. Returns false unless it is standby or voter. */
 static bool take_role(const struct term *t, struct order *order)
 {
 	if (term_is_atom(t, "standby"))

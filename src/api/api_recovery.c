@@ -1,5 +1,5 @@
-/* erlmcp_recovery: what one side of a split knows, told without asking anybody else, so that an
- * operator can compare both; and giving this node's side up. */
+/* erlmcp_recovery: split-brain recovery. Reports local state without contacting peers, so that an
+ * operator can compare both clusters, and lets this node abandon its cluster. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include "store/content.h"
 
 enum {
-	PAGE_MAX = 500, /* things in one answer: a heartbeat waits no longer than for a read */
-	HEX_TEXT = 17,  /* 64 bits and the end */
+	PAGE_MAX = 500, /* items per reply; delays heartbeats no more than a read does */
+	HEX_TEXT = 17,  /* 16 hexadecimal digits and a NUL */
 };
 
 static const struct term *hex(struct arena *a, uint64_t v)

@@ -1,8 +1,8 @@
-/* erlmcp_server: functions on Erlang nodes as tools, resources and prompts of MCP clients.
+/* erlmcp_server: registers functions on Erlang nodes as MCP tools, resources and prompts.
  *
- * What a node adds is written into its session (erlang_registry.h), and then looked up again: of
- * two nodes that add the same name at the same time none is told that it has it, unless the other
- * one was not there yet. */
+ * An entry is first written to the Erlang node's session (erlang_registry.h) and then checked for
+ * conflicts. If two nodes register the same name concurrently, a registration succeeds only if the
+ * other entry is absent at the time of its check, so at most one of them succeeds. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,13 +20,13 @@
 
 enum { TIMEOUT_S = 300, TIMEOUT_MAX_S = 24 * 3600 };
 
-/* One offer that comes or goes; in its call's arena. */
+/* A catalog entry being added or deleted. Allocated in the call's arena. */
 struct offering {
 	enum offer_kind kind;
-	char key[SESSION_KEY_MAX + 1]; /* in its session */
+	char key[SESSION_KEY_MAX + 1]; /* session key, "kind/name" */
 	struct bytes_view value;
-	enum status check;         /* may it stay? */
-	char other[NODE_NAME_MAX]; /* who has that name already */
+	enum status check;         /* result of offers_check() */
+	char other[NODE_NAME_MAX]; /* node that already registered the name */
 };
 
 static bool invalid(struct api_call *call, const char *why)
@@ -35,7 +35,8 @@ static bool invalid(struct api_call *call, const char *why)
 	return false;
 }
 
-/* json_string() has nothing for a text that is not UTF-8. */
+/* Set a JSON member, taking ownership of value. Fails the call if value is NULL, which
+ * json_string() returns for invalid UTF-8. */
 static bool put(struct api_call *call, json_t *into, const char *key, json_t *value)
 {
 	return json_object_set_new(into, key, value) == 0 ||
@@ -50,9 +51,9 @@ static void tell_all(const struct api_call *call)
 	             (struct bytes_view){(const uint8_t *)text, sizeof text - 1});
 }
 
-/* --- What is added ------------------------------------------------------------------------- */
+/* --- Argument parsing ------------------------------------------------------------------------ */
 
-/* add_tool, delete_tool and so on. */
+/* Derive the kind of entry from the function name, such as add_tool or delete_prompt. */
 static enum offer_kind kind_of(const struct api_call *call)
 {
 	static const char *const names[OFFER_KINDS] = {"_tool", "_resource", "_resource_template",
@@ -64,7 +65,8 @@ static enum offer_kind kind_of(const struct api_call *call)
 	return kind;
 }
 
-/* The caller's session, and the key that its first argument names there. */
+/* Create a registration in the caller's session for the name in the first argument. On failure,
+ * complete the call and return NULL. */
 static struct offering *take_name(struct api_call *call)
 {
 	struct offering *o = arena_alloc(&call->arena, sizeof *o);
@@ -93,8 +95,8 @@ static struct offering *take_name(struct api_call *call)
 	return NULL;
 }
 
-/* {Module, Function}, fun Module:Function/1, or .../2, which wants to know whom to tell how far it
- * is. */
+/* Parse {Module, Function}, fun Module:Function/1 or fun Module:Function/2. The second argument of
+ * the last form is used to report progress. */
 static bool take_function(struct api_call *call, const struct term *t, json_t *target)
 {
 	const char *module = NULL;
@@ -122,7 +124,8 @@ static bool take_function(struct api_call *call, const struct term *t, json_t *t
 	       invalid(call, status_text(ST_NOMEM));
 }
 
-/* Options are told to clients as they are, but for the time that a call may take. */
+/* Parse the options. timeout is stored in target; the others are passed to clients unchanged as
+ * part of the definition. */
 static bool take_offer_options(struct api_call *call, const struct term *t, json_t *target,
                                json_t **ret_text)
 {
@@ -142,7 +145,8 @@ static bool take_offer_options(struct api_call *call, const struct term *t, json
 	return true;
 }
 
-/* The text that clients are told: name, description, and what the kind has besides. */
+/* Fill in the definition that clients see: the name, the description, and the input schema or
+ * prompt arguments. */
 static bool take_text(struct api_call *call, const struct offering *o, json_t *text)
 {
 	const char *name = strchr(o->key, '/') + 1;
@@ -165,7 +169,8 @@ static bool take_text(struct api_call *call, const struct offering *o, json_t *t
 	           json_stringn((const char *)description.at, description.len));
 }
 
-/* As the catalog of each node will take it. */
+/* Check that the catalog will accept the definition and that no local entry has the same name. On
+ * failure, complete the call and return false. */
 static bool is_good(struct api_call *call, const struct offering *o, json_t *text)
 {
 	const struct offer_of offer = {.kind = o->kind, .text = text};
@@ -220,9 +225,9 @@ static bool take_offer(struct api_call *call, struct offering *o)
 	return good;
 }
 
-/* --- Adding it ----------------------------------------------------------------------------- */
+/* --- Registration ---------------------------------------------------------------------------- */
 
-/* The next write of the call, to the same session. */
+/* Reset call->write for another write to the same session. */
 static struct state_call *next_write(struct api_call *call,
                                      void (*done)(struct state_call *, enum status,
                                                   const struct store_answer *))
@@ -310,7 +315,7 @@ void api_server_add(struct api_host *host, struct api_call *call)
 {
 	struct offering *o = take_name(call);
 	struct session_attrs attrs = {.ttl_ms = OFFERS_TTL_MS,
-	                              .protocol = (const uint8_t *)"erlang", /* no client's */
+	                              .protocol = (const uint8_t *)"erlang", /* not an MCP version */
 	                              .protocol_len = 6};
 	char *info;
 
@@ -332,7 +337,7 @@ static void on_unset(struct state_call *w, enum status st, const struct store_an
 	if (st == ST_OK && answer->result == RESULT_OK)
 		tell_all(call);
 	if (st == ST_OK && (answer->result == RESULT_NOT_FOUND || answer->result == RESULT_NO_KEY))
-		api_reply(call, term_atom(&call->arena, "ok")); /* it is not there */
+		api_reply(call, term_atom(&call->arena, "ok")); /* already deleted */
 	else
 		state_finish(w, st, answer);
 }

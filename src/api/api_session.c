@@ -6,9 +6,9 @@
 #include "api/host.h"
 #include "store/limits.h"
 
-/* --- Creating -------------------------------------------------------------------------- */
+/* --- Creation -------------------------------------------------------------------------------- */
 
-/* What the options say about the session. */
+/* Parse the attributes of a new session from the Info argument and the options. */
 static bool take_attrs(struct api_call *call, const struct term *options, struct session_attrs *ret)
 {
 	struct bytes_view info;
@@ -49,9 +49,9 @@ void api_session_create(struct api_host *host, struct api_call *call)
 	state_create(host->state, state_begin(call, state_wrote_id), &attrs);
 }
 
-/* --- Changing -------------------------------------------------------------------------- */
+/* --- Updates --------------------------------------------------------------------------------- */
 
-/* A key, and what the options expect of it. */
+/* Parse the Key argument and the optional expected revision for compare-and-set. */
 static bool take_key(struct api_call *call, const struct term *options, struct command_key *ret)
 {
 	struct bytes_view text;
@@ -89,7 +89,7 @@ void api_session_unset(struct api_host *host, struct api_call *call)
 		state_unset(host->state, state_begin(call, NULL), &key);
 }
 
-/* The session, then options. */
+/* Parse the arguments (Id) or (Id, Options). */
 static bool take_session(struct api_call *call)
 {
 	const struct term *options;
@@ -110,7 +110,7 @@ void api_session_claim(struct api_host *host, struct api_call *call)
 		state_claim(host->state, state_begin(call, state_wrote_epoch));
 }
 
-/* --- Reading --------------------------------------------------------------------------- */
+/* --- Queries --------------------------------------------------------------------------------- */
 
 struct key_list {
 	struct arena *arena;
@@ -178,7 +178,7 @@ static const struct term *query_get(struct api_call *call, const struct store *s
 	return state_ok(&call->arena, session_term(&call->arena, store, &view));
 }
 
-/* {ok, Value, Revision}: what a compare-and-set expects. */
+/* Return {ok, Value, Revision}. The revision can be used in a later compare-and-set. */
 static const struct term *query_key(struct api_call *call, const struct store *store)
 {
 	const struct session_id id = call->write.id;

@@ -6,9 +6,8 @@
 #include "api/host.h"
 #include "store/limits.h"
 
-/* --- Refusals -------------------------------------------------------------------------- */
+/* --- Errors ---------------------------------------------------------------------------------- */
 
-/* {error, {Name, Text}}: the request was not served. */
 void state_refuse(struct api_call *call, const char *name, const char *text)
 {
 	struct arena *a = &call->arena;
@@ -16,7 +15,6 @@ void state_refuse(struct api_call *call, const char *name, const char *text)
 	api_error(call, term_tuple2(a, term_atom(a, name), term_binary(a, text, strlen(text))));
 }
 
-/* Why a request ended without a result, with the node's own verdict. */
 void state_refuse_status(struct api_call *call, enum status st)
 {
 	struct cluster_status *status;
@@ -35,14 +33,14 @@ void state_refuse_status(struct api_call *call, enum status st)
 	state_refuse(call, st == ST_FENCED ? "fenced" : "no_leader", status->why);
 }
 
-/* Results with a name of their own: {error, Name}. */
+/* Store results that are reported as {error, Name}. */
 static const char *const result_names[RESULT_COUNT] = {
     [RESULT_NOT_FOUND] = "not_found", [RESULT_EXISTS] = "exists",       [RESULT_NO_KEY] = "no_key",
     [RESULT_PRINCIPAL] = "foreign",   [RESULT_NO_STREAM] = "no_stream", [RESULT_REUSED] = "reused",
     [RESULT_TOO_OLD] = "too_old",
 };
 
-/* The others by what they have in common: {error, {Name, Text}}. */
+/* Return the category of a store result that is reported as {error, {Category, Text}}. */
 static const char *kind_of(enum store_result result)
 {
 	switch (store_result_status(result)) {
@@ -143,7 +141,7 @@ bool state_value(struct api_call *call, const struct term *t, enum store_result 
 	uint8_t *copy = NULL;
 	struct buf b;
 
-	/* One byte over the largest limit is enough to be refused by name. */
+	/* One byte more than the largest limit is enough to trigger the specific limit error. */
 	buf_init(&b, VALUE_BYTES_MAX + 1);
 	if (term_encode(t, &b) == ST_OK)
 		copy = arena_alloc(&call->arena, b.len);
@@ -221,7 +219,7 @@ bool state_take_create_id(struct api_call *call, const struct term *options)
 	return true;
 }
 
-/* What a retry is known by: one of them, or none. */
+/* Parse the option that identifies a retry: sequence, request_id or neither. */
 static bool take_retry(struct api_call *call, const struct term *options, struct command_head *head)
 {
 	struct bytes_view request_id = {NULL, 0};

@@ -12,64 +12,95 @@
 #include "store/command.h"
 #include "store/store.h"
 
-/* The i-th argument as the id of the call's object. */
+/* Parse argument i as a session ID into call->write.id. On failure, complete the call with badarg
+ * and return false. */
 bool state_take_id(struct api_call *call, unsigned i);
-/* A new, random one. */
+/* Generate a random 128-bit session ID in call->write.id. */
 void state_new_id(struct api_call *call);
+
+/* Return a session ID as an Erlang binary of 32 hexadecimal digits. */
 const struct term *state_id_term(struct arena *a, const struct session_id *id);
 
-/* The i-th argument as options; NULL: the function has no such argument. */
+/* Set *ret to the options map in argument i, or to NULL if the function has no such argument. If it
+ * is not a map, complete the call with badarg and return false. */
 bool state_take_options(struct api_call *call, unsigned i, const struct term **ret);
 
-/* request_id of a create's options: 128 random bits as 32 hexadecimal digits, a UUID with its
- * dashes, too. */
+/* Parse the optional request_id that makes session creation idempotent: 128 random bits as 32
+ * hexadecimal digits or a UUID. If it is malformed or the sequence option is present, complete the
+ * call with an error and return false. */
 bool state_take_create_id(struct api_call *call, const struct term *options);
-/* sequence or request_id, epoch and principal of the options: what every other command may have. */
+/* Parse the options common to writes to an existing session (sequence or request_id, epoch and
+ * principal) into the command header. On failure, complete the call with an error and return
+ * false. */
 bool state_take_head(struct api_call *call, const struct term *options);
 
-/* One option; *ret is untouched when it is not there. */
+/* Parse the named option as a non-negative integer, leaving *ret unchanged if it is absent. On
+ * failure, complete the call with badarg and return false. */
 bool state_take_number(struct api_call *call, const struct term *options, const char *name,
                        uint64_t *ret);
+
+/* Parse the named option as text, leaving *ret unchanged if it is absent. On failure, complete the
+ * call with badarg and return false. */
 bool state_take_text(struct api_call *call, const struct term *options, const char *name,
                      struct bytes_view *ret);
-/* Any term, as external term format; too long: refused as this limit. */
+/* Encode the named option in the Erlang external term format, leaving *ret unchanged if it is
+ * absent. If it is too large, complete the call with the error given by limit and return false. */
 bool state_take_value(struct api_call *call, const struct term *options, const char *name,
                       enum store_result limit, struct bytes_view *ret);
 
-/* The same of a term. */
+/* Parse t as a non-negative integer. On failure, complete the call with badarg and return false. */
 bool state_number(struct api_call *call, const struct term *t, uint64_t *ret);
+
+/* Copy the text of an atom, binary or string into the call's arena. On failure, complete the call
+ * with badarg and return false. */
 bool state_text(struct api_call *call, const struct term *t, struct bytes_view *ret);
+
+/* Encode t in the Erlang external term format, in the call's arena. If it is too large, complete
+ * the call with the error given by limit and return false. */
 bool state_value(struct api_call *call, const struct term *t, enum store_result limit,
                  struct bytes_view *ret);
 
-/* The call's write, to be handed to a function of replica/state.h. wrote makes the reply when it
- * took effect; NULL: ok. */
+/* Prepare and return call->write, to be passed to a write function in replica/state.h. When the
+ * write succeeds, write_reply builds the reply; if it is NULL, the reply is the atom ok. */
 struct state_call *state_begin(struct api_call *call, api_wrote wrote);
 
-/* End the call as its write ended. */
+/* Completion callback for a store write. Completes the API call that contains write with the result
+ * or error. */
 void state_finish(struct state_call *write, enum status st, const struct store_answer *answer);
-/* End it with {error, {Name, Text}}; with why the node could not serve it. */
+/* Complete an API call with {error, {Name, Text}} and free the call. */
 void state_refuse(struct api_call *call, const char *name, const char *text);
+
+/* Complete an API call with the {error, {Name, Text}} that describes st and free the call. For
+ * ST_FENCED and ST_NO_LEADER, Text gives the reason for the node's state. */
 void state_refuse_status(struct api_call *call, enum status st);
 
-/* Replies of writes: {ok, Revision}, {ok, Epoch}, {ok, Detail}, {ok, Id}. */
+/* Reply builders for api_prepare_write(). They return {ok, Revision}, {ok, Epoch}, {ok, Detail} and
+ * {ok, Id}, respectively. */
 const struct term *state_wrote_revision(struct api_call *call, const struct store_answer *answer);
 const struct term *state_wrote_epoch(struct api_call *call, const struct store_answer *answer);
 const struct term *state_wrote_detail(struct api_call *call, const struct store_answer *answer);
 const struct term *state_wrote_id(struct api_call *call, const struct store_answer *answer);
 
-/* Ask the state, confirmed; query makes the reply, NULL: out of memory. */
+/* Run query as a linearizable read of the store, and complete the call with its result or with the
+ * read error. query returns NULL if out of memory. */
 void state_query(struct api_call *call, api_query query);
 
-/* Terms for replies. */
+/* Build the Erlang term {ok, Value}. */
 const struct term *state_ok(struct arena *a, const struct term *value);
+
+/* Build the Erlang term {error, Name}, where Name is an atom. */
 const struct term *state_error(struct arena *a, const char *name);
+
+/* Build an Erlang integer from v, clamped to INT64_MAX. */
 const struct term *state_number_term(struct arena *a, uint64_t v);
+
+/* Build an Erlang binary from bytes. */
 const struct term *state_bytes_term(struct arena *a, const struct bytes_view *bytes);
-/* What was stored as a term; another client's bytes show as a binary, nothing as undefined. */
+/* Decode a stored value from the Erlang external term format. Data in any other format is returned
+ * as a binary, and an empty value as the atom undefined. */
 const struct term *state_value_term(struct arena *a, const struct bytes_view *bytes);
 
-/* A map that is being made: field by field. */
+/* Builder for an Erlang map with up to API_MAP_FIELDS_MAX atom keys. */
 enum { STATE_FIELDS = 16 };
 struct state_map {
 	struct arena *arena;
@@ -77,7 +108,11 @@ struct state_map {
 	const struct term *values[STATE_FIELDS];
 	size_t n;
 };
+
+/* Add name => value to the map being built. The builder must not be full. */
 void state_field(struct state_map *m, const char *name, const struct term *value);
+
+/* Return the fields added so far as an Erlang map, allocated in the builder's arena. */
 const struct term *state_map(const struct state_map *m);
 
 #endif

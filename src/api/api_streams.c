@@ -46,7 +46,7 @@ void api_session_close(struct api_host *host, struct api_call *call)
 		state_close(host->state, state_begin(call, NULL), stream);
 }
 
-/* --- Reading --------------------------------------------------------------------------- */
+/* --- Queries --------------------------------------------------------------------------------- */
 
 struct items {
 	struct arena *arena;
@@ -65,7 +65,8 @@ static bool on_event(void *arg, const struct event_view *event)
 	return true;
 }
 
-/* {ok, [{Number, Event}]}, or {error, {gone, First}} when events behind After are gone. */
+/* Return {ok, [{Number, Event}]}, or {error, {gone, First}} if some of the requested events were
+ * trimmed. */
 static const struct term *query_replay(struct api_call *call, const struct store *store)
 {
 	const struct session_id id = call->write.id;

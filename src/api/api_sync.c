@@ -1,5 +1,5 @@
-/* erlmcp_session_ha and erlmcp_cluster_sync: proof that all members have the same state, and how
- * far each of them is. Results: doc/reference/sync.md. */
+/* erlmcp_session_ha and erlmcp_cluster_sync: consistency checks, resync and replication progress.
+ * The results are documented in doc/reference/sync.md. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@
 
 enum { FIELDS_MAX = 20, NODES_MAX = MEMBERS_MAX };
 
-/* A map being put together. */
+/* Builder for an Erlang map with atom keys. */
 struct fields {
 	struct arena *arena;
 	const struct term *keys[FIELDS_MAX];
@@ -63,7 +63,7 @@ static bool is_compared(const struct audit_node *node)
 	return node->outcome >= AUDIT_EQUAL;
 }
 
-/* Nodes that were compared as names; the others as {Name, Why}. */
+/* List either the nodes that were compared, by name, or those that were not, as {Name, Reason}. */
 static const struct term *names(struct arena *a, const struct audit_round *r, bool compared)
 {
 	const struct term *items[NODES_MAX];
@@ -166,7 +166,7 @@ static const struct term *verdict(const struct core *c, struct arena *a,
 	return term_tuple2(a, term_atom(a, "error"), map_of(&f));
 }
 
-/* {error, {Reason, Text}}: nothing was compared. */
+/* Complete the call with {error, {Reason, Text}} because the operation could not run. */
 static void refuse(struct api_call *call, enum status st)
 {
 	struct arena *a = &call->arena;
@@ -200,7 +200,8 @@ void api_validate(struct api_host *host, struct api_call *call)
 
 /* --- trigger_full_sync/0,1 ----------------------------------------------------------- */
 
-/* /1: only that node; false: it is none of the members. */
+/* Return true if the reply should include node. trigger_full_sync/1 reports only on the named
+ * node. */
 static bool is_meant(const struct api_call *call, const struct full_node *node)
 {
 	char name[NODE_NAME_MAX];
@@ -212,7 +213,8 @@ static bool is_meant(const struct api_call *call, const struct full_node *node)
 	       strcmp(name, node->name) == 0;
 }
 
-/* {error, {Why, Nodes}} when a member is told to start over and its return was not seen. */
+/* Return the error reason if the sync timed out or a member has not finished its resync, and
+ * otherwise NULL. */
 static const char *unfinished(const struct full_report *r)
 {
 	for (size_t i = 0; i < r->n && !r->late; i++) {
@@ -262,7 +264,7 @@ void api_full_sync(struct api_host *host, struct api_call *call)
 
 /* --- get_sync_status/0 --------------------------------------------------------------- */
 
-/* The atom unknown where it cannot be told. */
+/* Add value to the map, or the atom unknown if known is false. */
 static void put_known(struct fields *f, const char *key, bool known, uint64_t value)
 {
 	if (known)

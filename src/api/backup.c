@@ -22,32 +22,31 @@
 
 enum {
 	BACKUP_PATH_MAX = 4096,
-	BACKUP_STEP_BYTES = 128 * 1024, /* encoded in one turn, and the chunk that exceeds it, as
-	                                   far as it comes */
+	BACKUP_STEP_BYTES = 128 * 1024, /* soft limit per loop iteration */
 	BACKUP_TEXT_MAX = 600,
 };
 
-/* One backup. Lives from its call to the answer; no node has two. */
+/* A backup in progress, freed when its call completes. A node runs at most one. */
 struct backup {
 	struct api_host *host;
 	struct api_call *call;
-	struct image *image; /* NULL: not begun, or complete */
+	struct image *image; /* NULL until the snapshot is taken */
 	struct archive_head head;
 	char path[BACKUP_PATH_MAX];
-	char temp[BACKUP_PATH_MAX + 16]; /* its name until it is complete */
-	struct buf bytes;                /* encoded, being written; the worker's meanwhile */
-	size_t chunk_at;                 /* where in them the chunk begins that is encoded; */
-	bool in_chunk;                   /* ... there is one */
-	uint64_t written;                /* bytes of the file */
-	bool confirmed;                  /* a majority vouched for the index */
-	bool last;                       /* the manifest is among the bytes */
-	bool hurry;                      /* too much is kept as it was: no pauses */
-	int fd;                          /* -1: none */
-	enum status st;                  /* the worker's outcome */
-	int error;                       /* errno of it */
+	char temp[BACKUP_PATH_MAX + 16]; /* file name until complete */
+	struct buf bytes;                /* encoded data; owned by the worker during a write */
+	size_t chunk_at;                 /* offset of the current chunk in bytes */
+	bool in_chunk;                   /* a chunk is partially encoded */
+	uint64_t written;                /* bytes written to the file */
+	bool confirmed;                  /* a quorum confirmed the index */
+	bool last;                       /* the buffer ends with the manifest */
+	bool hurry;                      /* copy-on-write memory is high, so skip pauses */
+	int fd;                          /* -1 if not open */
+	enum status st;                  /* result of the worker's last write */
+	int error;                       /* errno of that write */
 };
 
-/* The answer; the backup is gone afterwards. */
+/* Log the result, remove any incomplete file, free the backup and complete its call. */
 PRINTF(3, 4)
 static void finish(struct backup *b, enum status st, const char *fmt, ...)
 {
@@ -77,7 +76,7 @@ static void finish(struct backup *b, enum status st, const char *fmt, ...)
 		api_error(call, term_tuple2(a, term_atom(a, "failed"), said));
 }
 
-/* Durable, then under its name, then that durable. */
+/* Sync the file, rename it to its final name and sync the directory. */
 static enum status complete(struct backup *b)
 {
 	char dir[BACKUP_PATH_MAX];
@@ -89,8 +88,8 @@ static enum status complete(struct backup *b)
 	return durable_sync_dir(dirname(dir));
 }
 
-/* Bytes go to the disk as they come, and no faster than a snapshot's: all at once at the end, they
- * would hold up the log for as long as they take. A hint: what counts is fsync(). */
+/* Start writeback of the data just written, limited to the snapshot write rate. Flushing everything
+ * at the end would stall the Raft log. This is only a hint; durability comes from fsync(). */
 static void pass_on(struct backup *b)
 {
 	const int64_t rest_us = (int64_t)b->bytes.len * 1000 / SNAPSHOTTER_BYTES_A_MS;
@@ -103,12 +102,12 @@ static void pass_on(struct backup *b)
 	                      SYNC_FILE_RANGE_WAIT_BEFORE);
 }
 
-/* In a worker thread. */
+/* Write the encoded data to the file. Runs on a worker thread. */
 static void write_work(void *arg)
 {
 	struct backup *b = arg;
 
-	/* Even making a file waits for what else the disk has to do. */
+	/* Create the file here, because even open() can block on a busy disk. */
 	if (b->fd < 0)
 		b->fd = open(b->temp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	b->st = b->fd < 0 ? ST_IO : durable_write(b->fd, b->bytes.base, b->bytes.len);
@@ -147,8 +146,8 @@ static void write_done(void *arg)
 	                    : ". WARNING: no majority confirmed that this is the newest state");
 }
 
-/* The next chunk with what precedes it, or some of a long one: ST_BUSY; the manifest behind the
- * last one. */
+/* Encode the next chunk with its header, or the manifest after the last chunk. Returns ST_BUSY if a
+ * large chunk was only partially encoded. */
 static enum status encode_next(struct backup *b)
 {
 	enum status st;
@@ -174,7 +173,7 @@ static void no_work(void *arg)
 	(void)arg;
 }
 
-/* Others had their turn. */
+/* Resume encoding after yielding to the event loop. */
 static void go_on(void *arg)
 {
 	step(arg);

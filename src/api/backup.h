@@ -1,17 +1,19 @@
-/* A backup of the state while it is in use: store/archive.h in a file.
+/* Online backup of the store to a file in the format of store/archive.h.
  *
- * A read is confirmed first, so that the backup holds everything that was acknowledged before it
- * was asked for; a node that is cut off writes what it has, and says so. Then an image is taken
- * (it costs memory only for what changes meanwhile), encoded a little in each turn of the loop, and
- * written by a worker thread: nobody waits for it. The file gets its name when all of it is
- * durable, and replaces none. */
+ * The backup starts with a linearizable read, so it includes every write acknowledged before the
+ * request. A node without a quorum backs up its local state and reports a warning. A copy-on-write
+ * snapshot is then encoded incrementally on the event loop and written by a worker thread, so
+ * requests are not blocked. The file gets its final name once it is durable, and never replaces an
+ * existing file. */
 #ifndef API_BACKUP_H
 #define API_BACKUP_H
 
 struct api_call;
 struct api_host;
 
-/* erlmcp_backup:create(File): {ok, Text} | {error, {Reason, Text}}. */
+/* Handle erlmcp_backup:create(File): write a backup of the store to File, which must be an absolute
+ * path that does not exist. Replies with {ok, Text} or {error, {Reason, Text}} when finished. Only
+ * one backup can run at a time. */
 void api_backup(struct api_host *host, struct api_call *call);
 
 #endif

@@ -9,16 +9,16 @@
 #include "mcp/catalog.h"
 
 enum {
-	PREFIX = 8, /* bytes of an id that all these sessions begin with */
-	/* Those that are looked at: one that came too many is refused before it crowds others out.
-	 */
+	PREFIX = 8, /* length of the ID prefix shared by registry sessions */
+	/* Scan beyond the node limit, so that an excess node is rejected before it displaces
+	 * others. */
 	LOOKED_AT = 2 * OFFERS_NODES_MAX,
 };
 static const struct session_id first = {"erlang: "};
 
 struct session_id offers_session(const char *node, uint32_t creation)
 {
-	const uint64_t prime = 0x100000001b3; /* FNV-1a: nobody gains from two alike */
+	const uint64_t prime = 0x100000001b3; /* FNV-1a; collision attacks are not a concern */
 	uint64_t hash = (0xcbf29ce484222325 ^ creation) * prime;
 	struct session_id id = first;
 
@@ -37,7 +37,8 @@ char *offers_info(const char *node, uint32_t creation)
 	return text;
 }
 
-/* Its "node" and "creation"; NULL: it is none of these sessions. To be released. */
+/* Return a new reference to the JSON object with the session's "node" and "creation", or NULL if it
+ * is not a registry session. */
 static json_t *about(const struct session_view *v)
 {
 	json_t *info = memcmp(v->id.bytes, first.bytes, PREFIX) != 0
@@ -50,7 +51,7 @@ static json_t *about(const struct session_view *v)
 	return NULL;
 }
 
-/* --- All of them --------------------------------------------------------------------------- */
+/* --- Listing --------------------------------------------------------------------------------- */
 
 struct page {
 	const struct store *store;
@@ -67,7 +68,8 @@ static void on_key(void *arg, const uint8_t *key, size_t key_len, const uint8_t 
 	const char *name = (const char *)key + kind_len + 1;
 	const size_t name_len = key_len - kind_len - 1;
 
-	/* Of two with the same name the first one counts, the same at every node. */
+	/* If a name is registered twice, the first entry wins. The order is the same on every
+	 * node. */
 	if (slash != NULL && json_object_getn(kind, name, name_len) == NULL)
 		(void)json_object_setn_new(
 		    kind, name, name_len,
@@ -97,14 +99,14 @@ void offers_json(const struct store *s, struct buf *ret)
 	json_put(ret, p.all);
 }
 
-/* --- One name ------------------------------------------------------------------------------ */
+/* --- Conflict check -------------------------------------------------------------------------- */
 
 struct search {
 	const struct store *store;
 	const char *node;
 	const char *key;
 	char *other;
-	unsigned nodes; /* that have something */
+	unsigned nodes; /* nodes with at least one entry */
 };
 
 static void search_session(void *arg, const struct session_view *v)

@@ -1,7 +1,9 @@
-/* What Erlang nodes offer to MCP clients, as the replicated state has it: a session for each of
- * them that lasts as long as it is used (gateway/erlang_registry.c). Its keys are a kind and a
- * name, such as "tools/add"; their values are JSON: {"text": as clients are told, ...} and what
- * provider/erlang.h wants to know of a target. */
+/* Replicated storage for the tools, resources and prompts that Erlang nodes register.
+ *
+ * Each Erlang node has one session, which expires unless it is kept active
+ * (gateway/erlang_registry.c). Its keys consist of a kind and a name, such as "tools/add". Each
+ * value is a JSON object with the MCP definition in "text" and the call target that
+ * provider/erlang.h requires. */
 #ifndef API_ERLANG_REGISTRY_H
 #define API_ERLANG_REGISTRY_H
 
@@ -10,21 +12,25 @@
 #include "store/store.h"
 
 enum {
-	OFFERS_NODES_MAX = 64,   /* Erlang nodes that offer something at a time */
-	OFFERS_TTL_MS = 60000,   /* one that nobody reaches for so long is gone */
-	OFFERS_TEXT_MAX = 60000, /* bytes of one offer: it goes into one command */
+	OFFERS_NODES_MAX = 64,   /* Erlang nodes with registered entries */
+	OFFERS_TTL_MS = 60000,   /* entries expire if their node is unreachable this long */
+	OFFERS_TEXT_MAX = 60000, /* bytes per entry; must fit in one command */
 };
 
-/* The session of a node's life, which its creation tells from others. */
+/* Return the ID of the session that stores an Erlang node's registered entries. It is derived from
+ * the node's name and creation number, so a restarted node gets a new session. */
 struct session_id offers_session(const char *node, uint32_t creation);
-/* What it says of that node: its info. To be freed; NULL: no memory. */
+/* Return the info field for an Erlang node's registry session: a JSON object with its name and
+ * creation number. The caller frees the string. Returns NULL if out of memory. */
 char *offers_info(const char *node, uint32_t creation);
 
-/* All: {"lives": {SESSION: {"node": "calc@host", "creation": 1}}, "tools": {NAME: {...}}, ...}. */
+/* Append all registered Erlang nodes and their entries to ret as JSON:
+ * {"lives": {SESSION: {"node": "calc@host", "creation": 1}}, "tools": {NAME: {...}}, ...} */
 void offers_json(const struct store *s, struct buf *ret);
 
-/* May a node keep a key of its session? ST_EXISTS: another one has the same: ret_other says which.
- * ST_LIMIT: more nodes than OFFERS_NODES_MAX have something. */
+/* Check whether an Erlang node may keep the entry it registered under key. Returns ST_OK, ST_EXISTS
+ * if another node registered the same key (its name is stored in ret_owner), or ST_LIMIT if more
+ * than ERLANG_REGISTRY_NODES_MAX nodes have entries. */
 CHECKED enum status offers_check(const struct store *s, const char *node, const char *key,
                                  char ret_other[NODE_NAME_MAX]);
 

@@ -1,4 +1,4 @@
-/* What the functions of the registry work on: a node, as far as they know it. */
+/* The interface through which API handlers access the node. */
 #ifndef API_HOST_H
 #define API_HOST_H
 
@@ -16,22 +16,23 @@
 #include "replica/core.h"
 #include "replica/state.h"
 
-/* The node's own part; arg is the host's. */
+/* Callbacks that the node provides to API handlers. Each receives api_host.arg. */
 struct api_host_ops {
 	int64_t (*now_us)(void *arg); /* CLOCK_BOOTTIME */
 	int64_t (*wall_ms)(void *arg);
 	uint64_t (*random)(void *arg);
-	void (*stop)(void *arg, const char *why); /* in good order */
-	/* Stop, set the data aside, and wait to be admitted to another cluster. */
+	void (*stop)(void *arg, const char *why); /* shut down gracefully */
+	/* Stop the node, move its data aside and wait to be added to another cluster. */
 	void (*give_up)(void *arg, const char *why);
 	void (*status)(void *arg, struct buf *b);  /* append status_json() */
-	void (*explain)(void *arg, struct buf *b); /* ... explain_json() */
-	/* ... what the flight recorder has since then. False: it cannot be read. */
+	void (*explain)(void *arg, struct buf *b); /* append explain_json() */
+	/* Append the flight recorder events since since_ms to b. Returns false on a read error. */
 	bool (*flight)(void *arg, int64_t since_ms, struct buf *b);
 	void (*upstreams)(void *arg, struct buf *b); /* append upstreams_json() */
 };
 
-/* Set before the first call; borrows everything. */
+/* The node components that API handlers use. Must be initialized before the first call. All
+ * pointers are borrowed. */
 struct api_host {
 	struct core *core;
 	struct state *state;
@@ -42,9 +43,9 @@ struct api_host {
 	const struct node_config *config;
 	const struct api_host_ops *ops;
 	void *arg;
-	const json_t *own_offers; /* catalog_names() of what this node itself has for MCP clients */
-	bool closed;              /* everything was told to close */
-	bool backing_up;          /* a backup is under way */
+	const json_t *own_offers; /* catalog_names() of the locally configured entries */
+	bool closed;              /* the node is shutting down */
+	bool backing_up;          /* a backup is in progress */
 };
 
 #endif

@@ -35,7 +35,8 @@ union address address_from(const struct sockaddr *from)
 	return four;
 }
 
-/* The next one from here on that is, or is not, of this kind. */
+/* Return the first entry, starting at ai, whose family equals family (or differs from it, if same
+ * is false). Returns NULL if there is none. */
 static const struct addrinfo *next_of(const struct addrinfo *at, int family, bool same)
 {
 	while (at != NULL && (at->ai_family == family) != same)
@@ -83,7 +84,7 @@ void address_set_port(union address *a, uint16_t port)
 		a->four.sin_port = htons(port);
 }
 
-/* Its bytes, and how many. */
+/* Return the raw IP address bytes and store their length in *ret_len. */
 static const uint8_t *bytes_of(const union address *a, size_t *ret_len)
 {
 	*ret_len = a->any.sa_family == AF_INET6 ? sizeof a->six.sin6_addr : sizeof a->four.sin_addr;

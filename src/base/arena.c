@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BLOCK_FIRST = 4096 }; /* one small request fits one block */
+enum { BLOCK_FIRST = 4096 }; /* large enough for a small request */
 
 struct arena_block {
 	struct arena_block *next;

@@ -1,6 +1,7 @@
-/* Memory that is released all at once: everything one request builds.
+/* Arena allocator for memory that is freed all at once, such as the allocations of one request.
  *
- * An arena has a hard maximum; reaching it is ST_LIMIT for the request, never a bloated node. */
+ * Each arena has a hard size limit. A request that reaches it fails with ST_LIMIT instead of
+ * exhausting the node's memory. */
 #ifndef BASE_ARENA_H
 #define BASE_ARENA_H
 
@@ -9,22 +10,25 @@
 
 struct arena_block;
 
+/* A size-limited bump allocator. arena_close() frees all of its allocations at once. */
 struct arena {
 	struct arena_block *head; /* newest block; owned */
-	size_t used;              /* bytes handed out, for the limit */
+	size_t used;              /* bytes allocated, counted against max */
 	size_t max;
-	bool failed; /* some allocation was refused since init or reset */
+	bool failed; /* an allocation has failed; all later ones fail too */
 };
 
+/* Initialize an empty arena that can allocate up to max bytes. */
 void arena_init(struct arena *a, size_t max);
 
-/* Release everything. Works on a zeroed arena and twice. */
+/* Free all memory of the arena. Safe to call on a zeroed or already closed arena. */
 void arena_close(struct arena *a);
 
-/* Aligned for any object, zeroed. NULL when the limit or the heap is exhausted; then failed. */
+/* Allocate size bytes, zeroed and aligned for any object. Returns NULL and sets a->failed if the
+ * arena's limit is reached or memory is exhausted. */
 void *arena_alloc(struct arena *a, size_t size);
 
-/* A copy of len bytes with a NUL behind them; NULL as arena_alloc(). */
+/* Copy len bytes into the arena and append a NUL. Returns NULL if the allocation fails. */
 char *arena_copy(struct arena *a, const void *bytes, size_t len);
 
 #endif

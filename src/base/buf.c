@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUF_FIRST = 128 }; /* smallest allocation: most messages fit without a second one */
+enum { BUF_FIRST = 128 }; /* most messages fit without reallocation */
 
 void buf_init(struct buf *b, size_t max)
 {
@@ -93,7 +93,7 @@ void buf_vprintf(struct buf *b, const char *fmt, va_list args)
 	va_end(again);
 	assert(len >= 0);
 	at = buf_extend(b, (size_t)len);
-	/* buf_extend() always keeps one spare byte behind the content for the NUL. */
+	/* buf_extend() always reserves one byte after the contents for the NUL. */
 	if (at != NULL)
 		(void)vsnprintf((char *)at, (size_t)len + 1, fmt, args);
 }

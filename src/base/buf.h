@@ -1,7 +1,7 @@
-/* A growable byte buffer with a hard maximum: the writing twin of the cursor.
+/* Growable byte buffer with a hard size limit. It is the output counterpart of struct cursor.
  *
- * Errors are sticky: after the first failed write every further one is a no-op, so that an
- * encoder writes straight through and asks buf_status() once at its end. */
+ * Errors are sticky: after the first failed write, all further writes are no-ops, so an encoder
+ * only needs to check buf_status() once at the end. */
 #ifndef BASE_BUF_H
 #define BASE_BUF_H
 
@@ -14,45 +14,47 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
+/* A growable, size-limited byte buffer. Write errors are sticky; see buf_status(). */
 struct buf {
 	uint8_t *base;  /* owned; NULL while empty */
 	size_t len;     /* bytes written */
 	size_t cap;     /* bytes allocated */
-	size_t max;     /* never grows beyond this */
-	enum status st; /* first failure, ST_OK until then */
+	size_t max;     /* upper limit for len */
+	enum status st; /* first error, or ST_OK */
 };
 
-/* Start an empty buffer that may grow to max bytes. Allocates nothing yet. */
+/* Initialize an empty buffer that can grow to max bytes. Does not allocate. */
 void buf_init(struct buf *b, size_t max);
 
-/* Release the memory. Works on a zeroed buffer and twice. */
+/* Free the buffer's memory. Safe to call on a zeroed or already closed buffer. */
 void buf_close(struct buf *b);
 
-/* What it has, until the next write. */
+/* Return a view of the buffer's contents, valid until the next write. */
 static inline struct bytes_view buf_view(const struct buf *b)
 {
 	return (struct bytes_view){b->base, b->len};
 }
 
-/* Forget the content and a sticky error, keep the memory. */
+/* Clear the contents and any sticky error, but keep the allocated memory. */
 void buf_reset(struct buf *b);
 
-/* First failure of any write since init or reset: ST_OK, ST_NOMEM or ST_LIMIT. */
+/* Return the first write error since the buffer was initialized or reset (ST_NOMEM or ST_LIMIT), or
+ * ST_OK. */
 CHECKED static inline enum status buf_status(const struct buf *b)
 {
 	return b->st;
 }
 
-/* buf_extend() when there is no room yet, or never will be. */
+/* Slow path of buf_extend(): grow the buffer, or record the error and return NULL. */
 uint8_t *buf_extend_slowly(struct buf *b, size_t len);
 
-/* Append len bytes of room and return where they start; NULL after a failure. Every encoder
- * goes through here for every number, hence in the header. */
+/* Append len uninitialized bytes and return a pointer to them, or NULL if this or an earlier write
+ * failed. Inline because encoders call it for every integer. */
 static inline uint8_t *buf_extend(struct buf *b, size_t len)
 {
 	uint8_t *at;
 
-	/* One spare byte, so that buf_text() never has to grow. */
+	/* Keep one spare byte, so that buf_text() does not need to grow the buffer. */
 	if (b->st != ST_OK || len >= b->cap - b->len || len > b->max - b->len)
 		return buf_extend_slowly(b, len);
 	at = b->base + b->len;
@@ -60,8 +62,10 @@ static inline uint8_t *buf_extend(struct buf *b, size_t len)
 	return at;
 }
 
+/* Append len bytes. Errors are reported by buf_status(). */
 void buf_bytes(struct buf *b, const void *bytes, size_t len);
 
+/* Append one byte. */
 static inline void buf_u8(struct buf *b, uint8_t v)
 {
 	uint8_t *at = buf_extend(b, 1);
@@ -70,6 +74,7 @@ static inline void buf_u8(struct buf *b, uint8_t v)
 		at[0] = v;
 }
 
+/* Append a 16-bit big-endian integer. */
 static inline void buf_u16(struct buf *b, uint16_t v)
 {
 	const uint16_t wire = htobe16(v);
@@ -79,6 +84,7 @@ static inline void buf_u16(struct buf *b, uint16_t v)
 		memcpy(at, &wire, sizeof wire);
 }
 
+/* Append a 32-bit big-endian integer. */
 static inline void buf_u32(struct buf *b, uint32_t v)
 {
 	const uint32_t wire = htobe32(v);
@@ -88,7 +94,8 @@ static inline void buf_u32(struct buf *b, uint32_t v)
 		memcpy(at, &wire, sizeof wire);
 }
 
-/* Overwrite the four bytes at `at`: a length that is known only afterwards. */
+/* Overwrite the four bytes at offset with v in big-endian order. Used to fill in a length prefix
+ * after its payload has been written. */
 static inline void buf_u32_at(struct buf *b, size_t at, uint32_t v)
 {
 	const uint32_t wire = htobe32(v);
@@ -97,6 +104,7 @@ static inline void buf_u32_at(struct buf *b, size_t at, uint32_t v)
 		memcpy(b->base + at, &wire, sizeof wire);
 }
 
+/* Append a 64-bit big-endian integer. */
 static inline void buf_u64(struct buf *b, uint64_t v)
 {
 	const uint64_t wire = htobe64(v);
@@ -106,15 +114,18 @@ static inline void buf_u64(struct buf *b, uint64_t v)
 		memcpy(at, &wire, sizeof wire);
 }
 
-/* A 16-bit length and the text; ST_LIMIT when it is longer than 65535 bytes. */
+/* Append a string with a 16-bit length prefix. Sets the buffer's status to ST_LIMIT if the string
+ * exceeds 65535 bytes. */
 void buf_text16(struct buf *b, const char *text);
 
-/* Formatted text, without the closing NUL. */
+/* Append printf-formatted text, excluding the terminating NUL. */
 void buf_printf(struct buf *b, const char *fmt, ...) PRINTF(2, 3);
+
+/* Like buf_printf(), but takes a va_list. */
 void buf_vprintf(struct buf *b, const char *fmt, va_list args) PRINTF(2, 0);
 
-/* Put a NUL behind the content without counting it; NULL after a failure. Valid until the
- * next write. */
+/* Return the contents as a NUL-terminated string, or NULL if a write has failed. The NUL is not
+ * counted in len. The string is valid until the next write. */
 const char *buf_text(struct buf *b);
 
 /* Drop the first n bytes (n <= len), moving the rest to the front. */

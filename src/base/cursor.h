@@ -1,7 +1,7 @@
-/* Reads bytes from strangers: every read checks, advances, or changes nothing.
+/* Bounds-checked reader for untrusted input. Each read either succeeds and advances the cursor, or
+ * fails and leaves it unchanged.
  *
- * Integers are big-endian, the network's order. The bytes belong to the caller; a cursor
- * only borrows them. */
+ * Integers are big-endian (network byte order). A cursor borrows its input from the caller. */
 #ifndef BASE_CURSOR_H
 #define BASE_CURSOR_H
 
@@ -12,24 +12,27 @@
 
 #include "base/status.h"
 
-/* Bytes that belong to somebody else. */
+/* A non-owning view of a byte range. */
 struct bytes_view {
 	const uint8_t *at;
 	size_t len;
 };
 
+/* A bounds-checked read position in a borrowed byte range. */
 struct cursor {
 	const uint8_t *at; /* next unread byte */
 	size_t left;       /* unread bytes */
 };
 
+/* Return a cursor over the len bytes at base, which must outlive it. */
 static inline struct cursor cursor_of(const void *base, size_t len)
 {
 	struct cursor c = {base, len};
 	return c;
 }
 
-/* Take len bytes without copying: *ret points into the cursor's memory. */
+/* Consume len bytes without copying; *ret points into the input. Returns ST_MALFORMED if fewer
+ * bytes remain. */
 CHECKED static inline enum status cursor_bytes(struct cursor *c, size_t len, const uint8_t **ret)
 {
 	if (c->left < len)
@@ -40,6 +43,7 @@ CHECKED static inline enum status cursor_bytes(struct cursor *c, size_t len, con
 	return ST_OK;
 }
 
+/* Read one byte. Returns ST_MALFORMED at the end of the input. */
 CHECKED static inline enum status cursor_u8(struct cursor *c, uint8_t *ret)
 {
 	if (c->left < 1)
@@ -50,6 +54,7 @@ CHECKED static inline enum status cursor_u8(struct cursor *c, uint8_t *ret)
 	return ST_OK;
 }
 
+/* Read a 16-bit big-endian integer. Returns ST_MALFORMED if the input is truncated. */
 CHECKED static inline enum status cursor_u16(struct cursor *c, uint16_t *ret)
 {
 	if (c->left < 2)
@@ -60,6 +65,7 @@ CHECKED static inline enum status cursor_u16(struct cursor *c, uint16_t *ret)
 	return ST_OK;
 }
 
+/* Read a 32-bit big-endian integer. Returns ST_MALFORMED if the input is truncated. */
 CHECKED static inline enum status cursor_u32(struct cursor *c, uint32_t *ret)
 {
 	if (c->left < 4)
@@ -71,6 +77,7 @@ CHECKED static inline enum status cursor_u32(struct cursor *c, uint32_t *ret)
 	return ST_OK;
 }
 
+/* Read a 64-bit big-endian integer. Returns ST_MALFORMED if the input is truncated. */
 CHECKED static inline enum status cursor_u64(struct cursor *c, uint64_t *ret)
 {
 	uint64_t wire;
@@ -84,8 +91,8 @@ CHECKED static inline enum status cursor_u64(struct cursor *c, uint64_t *ret)
 	return ST_OK;
 }
 
-/* Read a 16-bit length and that many bytes into a NUL-terminated string of size cap.
- * ST_LIMIT when it does not fit; ST_MALFORMED when it contains a NUL or is cut short. */
+/* Read a string with a 16-bit length prefix into ret, a buffer of cap bytes, and NUL-terminate it.
+ * Returns ST_LIMIT if it does not fit, or ST_MALFORMED if it is truncated or contains a NUL. */
 CHECKED static inline enum status cursor_text16(struct cursor *c, char *ret, size_t cap)
 {
 	struct cursor probe = *c;

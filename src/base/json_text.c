@@ -44,7 +44,8 @@ static int append(const char *bytes, size_t len, void *arg)
 
 void json_put(struct buf *b, json_t *root)
 {
-	/* 0.3 and not 0.29999999999999999; the microseconds of 30 years have as many digits. */
+	/* With 15 digits, 0.3 is not printed as 0.29999999999999999, and a duration of 30 years
+	 * still has microsecond precision. */
 	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15);
 
 	if ((root == NULL || json_dump_callback(root, append, b, flags) != 0) && b->st == ST_OK)

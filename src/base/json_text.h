@@ -1,7 +1,7 @@
-/* What jansson is given, and what it writes: the same everywhere.
+/* Shared helpers for creating jansson strings and serializing JSON.
  *
- * Text of peers and hosts need not be UTF-8, which jansson refuses. Like in printable_json(), which
- * writes the lines of the logs, each byte that is none becomes U+FFFD. */
+ * Text from peers or the host may be invalid UTF-8, which jansson rejects. Each invalid byte is
+ * replaced with U+FFFD, as printable_json() does for log lines. */
 #ifndef BASE_JSON_TEXT_H
 #define BASE_JSON_TEXT_H
 
@@ -9,12 +9,15 @@
 
 #include "base/buf.h"
 
-/* A new string; NULL: out of memory. */
+/* Create a JSON string, replacing invalid UTF-8 bytes with U+FFFD. Returns a new reference, or NULL
+ * if out of memory. */
 json_t *json_text(const char *text);
 
-/* Append root, and release it. NULL, or memory that is short now: ST_NOMEM in b. */
+/* Append root to b as compact JSON and release the reference to root. Sets the status of b to
+ * ST_NOMEM if root is NULL or serialization runs out of memory. */
 void json_put(struct buf *b, json_t *root);
-/* The same as a line of its own. */
+/* Append root to b as compact JSON followed by a newline, and release the reference to root. Errors
+ * are reported by buf_status(). */
 void json_line(struct buf *b, json_t *root);
 
 #endif

@@ -1,8 +1,8 @@
-/* Copied messages from any thread to one that takes them: no lock, and nothing is shared but the
- * letter itself, which belongs to whoever has it.
+/* Lock-free multi-producer, single-consumer queue for messages between threads. Messages carry
+ * copies of their data and ownership moves with them, so no other state is shared.
  *
- * All that came since the last look is taken at once, in its order; the taker is woken when the
- * first of them comes. */
+ * The consumer removes all pending messages at once, in FIFO order. It is woken when the mailbox
+ * becomes non-empty. */
 #ifndef BASE_MAILBOX_H
 #define BASE_MAILBOX_H
 
@@ -10,21 +10,24 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* What a message begins with. */
+/* Intrusive list link. Embed it as the first member of each message sent through a mailbox. */
 struct letter {
 	struct letter *next;
 };
 
+/* A lock-free multi-producer, single-consumer message queue. */
 struct mailbox {
 	_Atomic(struct letter *) newest;
 };
 
+/* Initialize an empty mailbox. */
 static inline void mailbox_init(struct mailbox *m)
 {
 	atomic_init(&m->newest, NULL);
 }
 
-/* Takes the letter. True: nothing waited, so the taker has to be woken. */
+/* Enqueue msg and transfer its ownership to the mailbox. Returns true if the mailbox was empty, in
+ * which case the caller must wake the consumer. Safe to call from any thread. */
 static inline bool mailbox_put(struct mailbox *m, struct letter *l)
 {
 	struct letter *before = atomic_load_explicit(&m->newest, memory_order_relaxed);
@@ -36,7 +39,8 @@ static inline bool mailbox_put(struct mailbox *m, struct letter *l)
 	return before == NULL;
 }
 
-/* Everything that waits, oldest first and linked by next; the caller's now. NULL: nothing. */
+/* Remove all pending messages and return them as a linked list, oldest first, or NULL if the
+ * mailbox is empty. The caller takes ownership. Consumer thread only. */
 static inline struct letter *mailbox_take(struct mailbox *m)
 {
 	struct letter *l = atomic_exchange_explicit(&m->newest, NULL, memory_order_acquire);

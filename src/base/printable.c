@@ -7,7 +7,7 @@
 static bool is_control(uint32_t code)
 {
 	return code < 0x20 || (code >= 0x7f && code < 0xa0) ||
-	       (code >= 0x2028 && code <= 0x202e) || /* line separators, changes of direction */
+	       (code >= 0x2028 && code <= 0x202e) || /* line separators, bidi controls */
 	       (code >= 0x2066 && code <= 0x2069);
 }
 
@@ -17,7 +17,8 @@ static void put_escape(struct buf *b, int letter)
 	buf_u8(b, (uint8_t)letter);
 }
 
-/* Most texts are almost only this: what stays as it is in any case. Returns where it ends. */
+/* Fast path: append the leading run of ASCII characters that never need escaping. Returns the end
+ * of that run. */
 static const uint8_t *put_plain(struct buf *b, const uint8_t *at, const uint8_t *end)
 {
 	const uint8_t *from = at;

@@ -1,18 +1,19 @@
-/* Text of somebody else, made harmless: for logs, terminals and JSON.
+/* Escaping of untrusted text for logs, terminals and JSON.
  *
- * Control characters, those of Unicode included (a terminal obeys U+009B as it does ESC [, and
- * some change the direction of what follows), and bytes that are not UTF-8 become escapes. The rest
- * stays as it is, so that names and words of all languages can be read. */
+ * Invalid UTF-8 and control characters are escaped. This includes Unicode controls: terminals
+ * interpret U+009B as ESC [, and bidirectional overrides reorder the following text. All other
+ * characters are preserved, so that text in any language stays readable. */
 #ifndef BASE_PRINTABLE_H
 #define BASE_PRINTABLE_H
 
 #include "base/buf.h"
 
-/* For people: \n, \x1b, \u009b; a broken byte is \xff. */
+/* Append text to b for display, escaping control characters (\n, \x1b, \u009b) and invalid UTF-8
+ * bytes (\xff). */
 void printable_text(struct buf *b, const char *text);
-/* A JSON string with its quotes; a broken byte becomes U+FFFD. For lines that are read at a
- * terminal, too, and written while others wait: jansson takes more than twice as long, and lets
- * U+009B through. All other JSON is jansson's: base/json_text.h. */
+/* Append text to b as a quoted JSON string, replacing invalid UTF-8 bytes with U+FFFD. Intended for
+ * log lines, which are latency-sensitive and may be shown on a terminal: jansson takes more than
+ * twice as long and does not escape U+009B. For all other JSON, use base/json_text.h. */
 void printable_json(struct buf *b, const char *text);
 
 #endif

@@ -1,16 +1,18 @@
-/* A small deterministic random generator (splitmix64). Its state is data: the same seed
- * gives the same run. Not for secrets: cookies' challenges and session ids come from the
- * operating system through the callers of the pure modules. */
+/* Deterministic pseudorandom number generator (splitmix64): the same seed produces the same
+ * sequence. It is not cryptographically secure. Cookie challenges and session IDs use randomness
+ * from the operating system, which callers pass to the sans-I/O modules. */
 #ifndef BASE_PRNG_H
 #define BASE_PRNG_H
 
 #include <assert.h>
 #include <stdint.h>
 
+/* State of a non-cryptographic splitmix64 generator. Seed it by assigning to state. */
 struct prng {
 	uint64_t state;
 };
 
+/* Advance the generator and return the next pseudorandom 64-bit value. */
 static inline uint64_t prng_next(struct prng *p)
 {
 	uint64_t z = (p->state += 0x9E3779B97F4A7C15U);
@@ -20,7 +22,7 @@ static inline uint64_t prng_next(struct prng *p)
 	return z ^ (z >> 31);
 }
 
-/* A number in [low, high], both included. */
+/* Return a pseudorandom integer between low and high, inclusive. */
 static inline int64_t prng_range(struct prng *p, int64_t low, int64_t high)
 {
 	assert(low <= high);

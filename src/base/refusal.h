@@ -1,4 +1,4 @@
-/* Why a node refuses another one for good: nothing of it heals by itself. */
+/* Reasons for which a node permanently rejects a peer. They all require operator action. */
 #ifndef BASE_REFUSAL_H
 #define BASE_REFUSAL_H
 
@@ -6,14 +6,16 @@
 
 enum node_refusal {
 	REFUSAL_NONE,
-	REFUSAL_COOKIE, /* the two have different cookies */
-	REFUSAL_NAME,   /* a live node has the other one's name already */
+	REFUSAL_COOKIE, /* the nodes have different Erlang cookies */
+	REFUSAL_NAME,   /* a running node already uses the peer's name */
 	REFUSALS
 };
 
-/* For the wire and for machines: "wrong_cookie". Static; NULL for REFUSAL_NONE. */
+/* Return the machine-readable name of a rejection reason as sent on the wire, such as
+ * "wrong_cookie". Returns a static string, or NULL for REFUSAL_NONE. */
 const char *refusal_word(enum node_refusal refusal);
-/* Which one is meant by this text, which needs no end; REFUSAL_NONE: none that is known. */
+/* Parse the wire name of a rejection reason. text need not be NUL-terminated. Returns REFUSAL_NONE
+ * if the name is unknown. */
 enum node_refusal refusal_of(const void *text, size_t len);
 
 #endif

@@ -1,7 +1,7 @@
-/* The one list of outcomes that a function in this project can report, and their texts.
+/* Project-wide status codes and their messages.
  *
- * Functions that can fail return enum status and are marked CHECKED, so that nobody can
- * ignore the outcome. Outputs are untouched unless ST_OK is returned. */
+ * Functions that can fail return enum status and are marked CHECKED, so that the result cannot be
+ * ignored. Output parameters are unchanged unless ST_OK is returned. */
 #ifndef BASE_STATUS_H
 #define BASE_STATUS_H
 
@@ -41,17 +41,18 @@ enum status {
 	    ST_COUNT
 };
 
-/* Where and why a parser gave up. */
+/* The location and cause of a parse error. */
 struct fault {
 	enum status st;   /* ST_MALFORMED, ST_LIMIT or ST_NOMEM */
-	size_t at;        /* offset of the first byte that is wrong */
-	const char *what; /* static text: the rule that was broken */
+	size_t at;        /* offset of the first invalid byte */
+	const char *what; /* static string describing the violated rule */
 };
 
-/* The text of an outcome; static, never NULL. */
+/* Return the human-readable message for a status code. The string is static and never NULL. */
 const char *status_text(enum status st);
 
-/* The short upper-case name of an outcome, for logs and JSON; static, never NULL. */
+/* Return the uppercase name of a status code, such as "NOMEM", for logs and JSON. The string is
+ * static and never NULL. */
 const char *status_name(enum status st);
 
 #endif

@@ -1,4 +1,4 @@
-/* UTF-8, one code point at a time. Surrogates and overlong forms are not UTF-8. */
+/* UTF-8 encoding and decoding of single code points. Surrogates and overlong forms are invalid. */
 #ifndef BASE_UTF8_H
 #define BASE_UTF8_H
 
@@ -6,15 +6,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* U+FFFD, which stands for a byte that is no UTF-8. */
+/* The replacement character U+FFFD, substituted for invalid UTF-8 bytes. */
 #define UTF8_REPLACEMENT "\xef\xbf\xbd"
 
+/* Return true if v is a Unicode scalar value: U+0000 to U+10FFFF, excluding surrogates. */
 static inline bool utf8_is_code_point(int64_t v)
 {
 	return (v >= 0 && v < 0xd800) || (v > 0xdfff && v <= 0x10ffff);
 }
 
-/* Bytes that a code point takes. */
+/* Return the length of a code point's UTF-8 encoding, from 1 to 4 bytes. */
 static inline size_t utf8_width(uint32_t code)
 {
 	if (code < 0x80)
@@ -24,7 +25,8 @@ static inline size_t utf8_width(uint32_t code)
 	return code < 0x10000 ? 3 : 4;
 }
 
-/* Write a code point to at least utf8_width() bytes; returns how many. */
+/* Encode a code point into dst, which must hold at least utf8_width(code) bytes. Returns the number
+ * of bytes written. */
 static inline size_t utf8_write(uint8_t *at, uint32_t code)
 {
 	size_t width = utf8_width(code);
@@ -38,7 +40,8 @@ static inline size_t utf8_write(uint8_t *at, uint32_t code)
 	return width;
 }
 
-/* Read the code point at the front; returns its bytes, or 0 when there is none. */
+/* Decode the first code point of src into *ret. Returns the number of bytes consumed, or 0 if the
+ * input is empty, truncated or invalid. */
 static inline size_t utf8_read(const uint8_t *at, size_t len, uint32_t *ret)
 {
 	size_t width;

@@ -11,10 +11,10 @@
 enum {
 	BUSY_TICK_MS = 50,
 	IDLE_TICK_MS = 1000,
-	CATCH_UP_MS = 1000, /* a stream that lasts for so long is not from a node that sends away */
+	CATCH_UP_MS = 1000, /* a stream still open after this long was accepted by its node */
 };
 
-/* --- Its life --------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 enum status bridge_new(const struct bridge_config *config, int64_t now_ms, struct bridge **ret)
 {
@@ -81,7 +81,7 @@ void bridge_say(struct bridge *b, struct bytes_view text)
 
 	if (room == NULL)
 		return;
-	/* Between the words of JSON a newline means nothing, and within them there is none. */
+	/* In JSON, raw newlines occur only between tokens, so they can be replaced with spaces. */
 	for (size_t i = 0; i < text.len; i++)
 		room[i] = text.at[i] == '\n' || text.at[i] == '\r' ? ' ' : text.at[i];
 	room[text.len] = '\n';
@@ -97,7 +97,7 @@ void bridge_warn(struct bridge *b, const char *fmt, ...)
 	buf_u8(&b->warned, '\n');
 }
 
-/* --- What the client says --------------------------------------------------------------------- */
+/* --- Client input ---------------------------------------------------------------------------- */
 
 static void refuse_line(struct bridge *b, const json_t *id, int code, const char *why)
 {
@@ -126,7 +126,7 @@ static void take_request(struct bridge *b, struct operation *op, const struct rp
 	if (!op->modern)
 		session_remember(b, message, op->text.base, op->text.len);
 	if (op->begins)
-		b->session.state = SESSION_OPENING; /* what follows waits for it */
+		b->session.state = SESSION_OPENING; /* later messages wait for the session */
 }
 
 static struct operation *find_request(const struct bridge *b, const json_t *id)
@@ -144,14 +144,15 @@ static struct operation *find_request(const struct bridge *b, const json_t *id)
 	return NULL;
 }
 
-/* In a session the cluster is told, else the end of the connection says it. It may hear of this
- * before it hears of the request, so that exchange goes on until it has a head: bridge_head(). */
+/* Handle notifications/cancelled from the client. A sessionless request is canceled by closing its
+ * connection; in a session, the notification is forwarded. It can overtake the request, so the
+ * request stays open until bridge_on_headers() sends the notification again. */
 static void cancel(struct bridge *b, const struct rpc_message *message, struct bytes_view text)
 {
 	struct operation *op = find_request(b, json_object_get(message->params, "requestId"));
 
 	if (op == NULL || op->begins)
-		return; /* it has its answer, or may not be cancelled */
+		return; /* already completed, or initialize, which cannot be canceled */
 	if (op->modern || (op->exchange == 0 && !op->begun)) {
 		operation_free(b, op);
 		return;
@@ -183,7 +184,8 @@ static void take_message(struct bridge *b, json_t *root, struct bytes_view text)
 		(void)operation_new(b, OPERATION_NOTE, text.at, text.len);
 }
 
-/* Each is asked by itself, so that a lost node costs no more than it has to; and answered. */
+/* Split a JSON-RPC batch into separate operations, each with its own response, so that a node
+ * failure affects as few messages as possible. */
 static void take_batch(struct bridge *b, const json_t *root)
 {
 	const char *version = b->session.version;
@@ -224,14 +226,14 @@ static void take_line(struct bridge *b, struct bytes_view text)
 	json_decref(root);
 }
 
-/* A line that came in parts. */
+/* Process the line that was accumulated over several reads, and reset the line buffer. */
 static void end_line(struct bridge *b)
 {
 	if (buf_status(&b->line) == ST_OK)
 		take_line(b, buf_view(&b->line));
 	else
 		refuse_line(b, NULL, RPC_INVALID_REQUEST, "a message has at most 64 MiB");
-	buf_close(&b->line); /* most are short */
+	buf_close(&b->line); /* release the memory, since most lines are short */
 	buf_init(&b->line, BRIDGE_LINE_MAX);
 }
 
@@ -272,9 +274,9 @@ bool bridge_is_full(const struct bridge *b)
 	return b->waiting > BRIDGE_WAITING_MAX || b->n_operations > BRIDGE_OPERATIONS_MAX;
 }
 
-/* --- What nodes say --------------------------------------------------------------------------- */
+/* --- HTTP responses -------------------------------------------------------------------------- */
 
-/* NULL: it was dropped. */
+/* Return the operation that owns the HTTP request http_id, or NULL if the request was aborted. */
 static struct operation *find_exchange(const struct bridge *b, uint64_t exchange)
 {
 	struct queue *pos;
@@ -339,7 +341,8 @@ void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char
 		operation_free(b, op);
 		node_lost(b, node, failure);
 	} else if (failure != NULL || op->streams) {
-		/* A node ends a stream before its answer when it cannot go on, or stops. */
+		/* A node closes a stream before the response if it cannot continue or is shutting
+		 * down. */
 		op->begun = op->begun || sent;
 		node_failed(b, op->node, failure);
 		operation_broke(b, op);
@@ -348,10 +351,10 @@ void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char
 	}
 }
 
-/* --- What time brings ------------------------------------------------------------------------- */
+/* --- Timers ---------------------------------------------------------------------------------- */
 
-/* Without any node for too long. Streams, and a session that has to begin anew, are tried for ever.
- */
+/* Return an operation that no node has served for BRIDGE_RETRY_TIMEOUT_MS, or NULL. Notification
+ * streams and session reinitialization are retried indefinitely. */
 static struct operation *find_hopeless(const struct bridge *b)
 {
 	struct queue *pos;
@@ -400,9 +403,10 @@ int64_t bridge_tick_ms(const struct bridge *b)
 	return IDLE_TICK_MS;
 }
 
-/* --- What is to be done ----------------------------------------------------------------------- */
+/* --- Output actions -------------------------------------------------------------------------- */
 
-/* The client has all that it waits for, or will not get it: the session ends. */
+/* Begin shutdown once input has ended and draining has finished or timed out: fail the remaining
+ * operations and delete the session. */
 static void leave(struct bridge *b)
 {
 	struct operation *op = operation_awaited(b);
@@ -421,7 +425,8 @@ static void leave(struct bridge *b)
 		(void)operation_new(b, OPERATION_LEAVE, NULL, 0);
 }
 
-/* The next one that may be asked; those that must not be any more are told so. */
+/* Return the next operation that is ready to send, or NULL. Operations that are no longer safe to
+ * resend are completed with "Outcome unknown". */
 static struct operation *find_due(struct bridge *b)
 {
 	struct queue *pos;
@@ -439,7 +444,8 @@ static struct operation *find_due(struct bridge *b)
 	return NULL;
 }
 
-/* The text is the action's until the next call; what is said meanwhile comes later. */
+/* Move the contents of text into an action, or return false if it is empty. The buffers are swapped
+ * so that new output does not invalidate the action's text. */
 static bool give(struct bridge *b, struct buf *text, enum bridge_action_type type,
                  struct bridge_action *ret)
 {

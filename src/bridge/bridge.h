@@ -1,13 +1,13 @@
-/* An MCP client on standard input and output, and a cluster behind HTTP: which message is asked
- * where, what is asked again when a node is lost, and what is told when nobody can know.
+/* Bridge between a stdio MCP client and a cluster reached over HTTP. It routes each message to a
+ * node, retries when a node fails, and reports "Outcome unknown" when a retry is not safe.
  *
- *   line of the client --> operation --> HTTP exchange with a node --> line for the client
- *                              ^                  |
- *                              +---- it broke ----+
+ *   client line --> operation --> HTTP request to a node --> line for the client
+ *                       ^                   |
+ *                       +------ retry ------+
  *
- * A step function: events and the time go in, bridge_next() gives what is to be done. No sockets,
- * no clock. Rules: doc/reference/stdio.md. Transports of MCP 2025-11-25 and 2026-07-28: "stdio",
- * "Streamable HTTP". */
+ * The bridge is a sans-I/O state machine: the caller passes in events and the time, and executes
+ * the actions returned by bridge_next_action(). See doc/reference/stdio.md and the "stdio" and
+ * "Streamable HTTP" transports of MCP 2025-11-25 and 2026-07-28. */
 #ifndef BRIDGE_BRIDGE_H
 #define BRIDGE_BRIDGE_H
 
@@ -21,87 +21,107 @@
 struct bridge;
 
 enum {
-	BRIDGE_NODES_MAX = 16,          /* as many as a cluster has members */
-	BRIDGE_LINE_MAX = 64 << 20,     /* bytes of a message; /mcp accepts only 16 MiB */
-	BRIDGE_WAITING_MAX = 128 << 20, /* ... of all that are under way, before no more are read */
-	BRIDGE_OPERATIONS_MAX = 1024,   /* ... and so many of them: each has a connection */
-	BRIDGE_PROBE_MS = 2000,       /* a node that does not answer /readyz for so long is lost */
-	BRIDGE_PATIENCE_BYTES = 1024, /* ... and a millisecond longer for so much that it is sent */
-	BRIDGE_WATCH_MS = 500,        /* between probes while something is under way, */
-	BRIDGE_IDLE_MS = 10000,       /* ... and else */
-	BRIDGE_GIVE_UP_MS = 30000,    /* without any node; official clients wait for 60 s */
+	BRIDGE_NODES_MAX = 16,          /* maximum cluster size */
+	BRIDGE_LINE_MAX = 64 << 20,     /* bytes per message; /mcp accepts only 16 MiB */
+	BRIDGE_WAITING_MAX = 128 << 20, /* input is paused above this total */
+	BRIDGE_OPERATIONS_MAX = 1024,   /* input is paused above this; each uses a connection */
+	BRIDGE_PROBE_MS = 2000,       /* time allowed for a /readyz response */
+	BRIDGE_PATIENCE_BYTES = 1024, /* in-flight data extends the timeout at this rate */
+	BRIDGE_WATCH_MS = 500,        /* while requests are pending */
+	BRIDGE_IDLE_MS = 10000,       /* while no requests are pending */
+	BRIDGE_GIVE_UP_MS = 30000,    /* with no node available; official clients wait 60 s */
 	BRIDGE_LINGER_MS =
-	    10000,              /* for answers, after the client has said all that it has to say */
-	BRIDGE_LEAVE_MS = 1000, /* for the end of the session: it ends by itself, too */
-	/* A call that may have begun is asked again only while the cluster must know it: records go
-	 * five minutes after their end, or when a session has 192. */
+	    10000,              /* wait for pending responses after end of input */
+	BRIDGE_LEAVE_MS = 1000, /* for the session DELETE; sessions also expire */
+	/* A call that may have started is resent only while the cluster is certain to deduplicate
+	 * it. Journals are deleted five minutes after the call ends, or when a session has 192 of
+	 * them. */
 	BRIDGE_CALLS_SINCE = 128,
 	BRIDGE_RESEND_MS = 240000, /* counted from when the client made the call */
 };
 
+/* Cluster endpoints and credentials for bridge_new(). */
 struct bridge_config {
-	const char *const *urls; /* of the MCP endpoint at each node */
+	const char *const *urls; /* URL of each node's MCP endpoint */
 	size_t n_urls;           /* 1 to BRIDGE_NODES_MAX */
-	const char *token;       /* shown to them; "": none */
-	uint64_t seed;           /* random: tells calls of this process from those of others */
+	const char *token;       /* bearer token, or "" for none */
+	uint64_t seed;           /* random; makes idempotency keys unique to this process */
 };
 
-/* Copies config. ST_NOMEM; ST_INVALID: a URL or the token has a place in no request. */
+/* Create a stdio-to-HTTP bridge from a copy of config. Returns ST_NOMEM, or ST_INVALID if the
+ * number of URLs is out of range or a URL or the token is not valid in an HTTP request. */
 CHECKED enum status bridge_new(const struct bridge_config *config, int64_t now_ms,
                                struct bridge **ret);
-void bridge_free(struct bridge *b); /* NULL: none */
-/* http or https, a host, and nothing that has no place in a request. */
+
+/* Free the bridge and all pending operations. b may be NULL. */
+void bridge_free(struct bridge *b);
+/* Return true if url is an http or https URL that has a host and contains only characters allowed
+ * in an HTTP request. */
 bool bridge_knows_url(const char *url);
 
-/* --- What happened. The time is any clock's that does not go back ----------------------------- */
+/* --- Input events (now_ms may come from any monotonic clock) --------------------------------- */
 
-/* The client said this: lines of JSON-RPC, cut anywhere. */
+/* Process newline-delimited JSON-RPC read from the stdio client. The data may be split at any
+ * byte. */
 void bridge_input(struct bridge *b, int64_t now_ms, const void *bytes, size_t len);
-/* ... and will say no more. patient: answers that are under way are waited for. */
+/* Report that the client's input has ended. If drain is true, the bridge waits up to
+ * BRIDGE_DRAIN_TIMEOUT_MS for pending responses before it shuts down. */
 void bridge_input_ended(struct bridge *b, int64_t now_ms, bool patient);
 
-/* The head of a response. */
+/* The HTTP response status and the headers that the bridge needs. */
 struct bridge_head {
 	unsigned code;
-	bool streams;        /* its type is text/event-stream */
-	const char *session; /* Mcp-Session-Id; "": none */
+	bool streams;        /* Content-Type is text/event-stream */
+	const char *session; /* Mcp-Session-Id, or "" if absent */
 };
+
+/* Report the response status and headers for the HTTP request http_id. Ignored if that request was
+ * aborted. */
 void bridge_head(struct bridge *b, int64_t now_ms, uint64_t exchange, const struct bridge_head *h);
+
+/* Process a chunk of the response body for the HTTP request http_id. Ignored if that request was
+ * aborted. */
 void bridge_body(struct bridge *b, int64_t now_ms, uint64_t exchange, const void *bytes,
                  size_t len);
-/* The exchange is over. failure: NULL: all of the response came. sent: something of the request may
- * have arrived. */
+/* Report that the HTTP request http_id has finished. error describes the transport failure, or is
+ * NULL if the whole response was received. sent is true if any part of the request may have reached
+ * the node. */
 void bridge_over(struct bridge *b, int64_t now_ms, uint64_t exchange, const char *failure,
                  bool sent);
-/* To be called every bridge_tick_ms(). */
+/* Process timeouts and schedule health probes. Call this at the interval returned by
+ * bridge_tick_ms(). */
 void bridge_tick(struct bridge *b, int64_t now_ms);
+
+/* Return the delay in milliseconds until bridge_tick() should next be called. */
 int64_t bridge_tick_ms(const struct bridge *b);
 
-/* --- What is to be done ----------------------------------------------------------------------- */
+/* --- Output actions -------------------------------------------------------------------------- */
 
 enum bridge_action_type {
-	BRIDGE_SAY,  /* text: lines for the client */
-	BRIDGE_WARN, /* text: a sentence for people */
-	BRIDGE_DROP, /* an exchange, which is not heard of again */
-	BRIDGE_ASK,  /* begin one */
-	BRIDGE_END,  /* nothing is left to do, for good */
+	BRIDGE_SAY,  /* write the JSON-RPC lines in text to the client */
+	BRIDGE_WARN, /* log text as a warning */
+	BRIDGE_DROP, /* abort request http_id and report no more events for it */
+	BRIDGE_ASK,  /* start the HTTP request http_id */
+	BRIDGE_END,  /* the bridge has finished shutting down */
 };
 
+/* An I/O action that the caller must perform on behalf of the bridge. */
 struct bridge_action {
 	enum bridge_action_type type;
-	struct bytes_view text; /* ASK: the body */
+	struct bytes_view text; /* client output, warning or HTTP request body */
 	uint64_t exchange;
-	const char *method;  /* of HTTP */
-	const char *url;     /* ... */
-	const char *headers; /* "Name: value\n", each */
-	bool once; /* it must not be sent a second time, as HTTP allows on a connection that was
-	              kept and turns out to be closed */
+	const char *method;  /* HTTP method */
+	const char *url;
+	const char *headers; /* one "Name: value\n" line per header */
+	bool once; /* do not resend automatically if a keep-alive connection was closed */
 };
 
-/* The next one; its texts live until the next call of any function. False: none now. */
+/* Store the next I/O action in *ret, or return false if none is ready. The action's strings are
+ * valid until the next call to any bridge function. */
 bool bridge_next(struct bridge *b, struct bridge_action *ret);
 
-/* Read no more of the client until this is false. */
+/* Return true if too many bytes or operations are pending. The caller must stop reading from the
+ * client until this returns false. */
 bool bridge_is_full(const struct bridge *b);
 
 #endif

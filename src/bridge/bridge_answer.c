@@ -1,13 +1,14 @@
-/* What came back from a node. */
+/* Handling of the HTTP responses and SSE events that the bridge receives from nodes. */
 #include <stdio.h>
 #include <string.h>
 
 #include "bridge/bridge_operation.h"
 #include "mcp/protocol.h"
 
-/* --- The end of a request --------------------------------------------------------------------- */
+/* --- Request completion ---------------------------------------------------------------------- */
 
-/* text: the response to it. op is gone. */
+/* Complete op with its JSON-RPC response and free it. text is the serialized response, which is
+ * forwarded unless the request was internal or canceled. */
 static void settle(struct bridge *b, struct operation *op, const struct rpc_message *message,
                    struct bytes_view text)
 {
@@ -20,9 +21,10 @@ static void settle(struct bridge *b, struct operation *op, const struct rpc_mess
 	operation_free(b, op);
 }
 
-/* --- Messages of the server ------------------------------------------------------------------- */
+/* --- Server messages ------------------------------------------------------------------------- */
 
-/* A subscription that goes on at another node is acknowledged again. */
+/* Record a subscription acknowledgment and return true if it is a duplicate. A subscription is
+ * acknowledged again each time it moves to another node. */
 static bool is_old(struct operation *op, const struct rpc_message *message)
 {
 	const bool old = op->acknowledged;
@@ -34,7 +36,8 @@ static bool is_old(struct operation *op, const struct rpc_message *message)
 	return old;
 }
 
-/* False: op is gone. */
+/* Handle one JSON-RPC message from a node. Returns false if it completed op, which is then
+ * freed. */
 static bool take_message(struct bridge *b, struct operation *op, struct bytes_view text)
 {
 	struct rpc_message message;
@@ -121,7 +124,7 @@ void answer_catch_up(struct bridge *b, struct operation *op)
 	}
 }
 
-/* --- Whole responses -------------------------------------------------------------------------- */
+/* --- Non-streaming responses ----------------------------------------------------------------- */
 
 static const char *remedy(unsigned code)
 {
@@ -130,7 +133,7 @@ static const char *remedy(unsigned code)
 	                     : "";
 }
 
-/* What a node said instead of an answer, as an error with the request's id; op is gone. */
+/* Convert an HTTP error response into a JSON-RPC error with the request's ID, and free op. */
 static void refuse(struct bridge *b, struct operation *op)
 {
 	char why[RPC_WHY_MAX];
@@ -150,7 +153,8 @@ static void refuse(struct bridge *b, struct operation *op)
 	json_decref(root);
 }
 
-/* The rest of an answer is not there any more. */
+/* Handle a stream that cannot be resumed because its remaining events no longer exist. May free
+ * op. */
 static void lose_place(struct bridge *b, struct operation *op)
 {
 	op->events.last[0] = '\0';
@@ -164,7 +168,7 @@ static void take_refusal(struct bridge *b, struct operation *op)
 
 	switch (op->code) {
 	case 502:
-	case 504: /* a proxy that heard no more of the node */
+	case 504: /* a proxy lost contact with the node */
 		op->begun = true;
 		operation_broke(b, op);
 		break;
@@ -194,7 +198,7 @@ static void take_refusal(struct bridge *b, struct operation *op)
 		else if (op->kind == OPERATION_FEED && op->code >= 500)
 			operation_broke(b, op);
 		else if (op->kind == OPERATION_FEED && op->code == 405)
-			operation_free(b, op); /* this server has none */
+			operation_free(b, op); /* the server offers no GET stream */
 		else
 			refuse(b, op);
 	}

@@ -1,5 +1,5 @@
-/* The nodes that a client may be served by. One is asked as long as it serves; the others are there
- * for when it does not. */
+/* Node selection and health probes for the bridge. Requests go to one node for as long as it is
+ * available, and then fail over to the next. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "bridge/bridge_operation.h"
 #include "mcp/server_url.h"
 
-enum { AWAY_WATCH_MS = 100 }; /* between probes of a node that may be needed any moment */
+enum { AWAY_WATCH_MS = 100 }; /* for a down node while requests are pending */
 
 static const char path[] = "/readyz";
 
@@ -17,7 +17,7 @@ bool bridge_knows_url(const char *url)
 	return url_origin_length(url) > 0;
 }
 
-/* The same host with another path. NULL: memory is short. */
+/* Return the /readyz URL for the origin of url, or NULL if out of memory. The caller frees it. */
 static char *probe_url(const char *url)
 {
 	const size_t len = url_origin_length(url);
@@ -44,7 +44,7 @@ enum status nodes_open(struct bridge *b, const struct bridge_config *config)
 		if (n->readyz == NULL || n->url == NULL)
 			return ST_NOMEM;
 	}
-	/* So that not all clients begin at the same one. */
+	/* Start at a random node to spread clients across the cluster. */
 	b->node = (unsigned)(prng_next(&b->random) % b->n_nodes);
 	return ST_OK;
 }
@@ -70,7 +70,8 @@ unsigned nodes_choose(struct bridge *b)
 			return node;
 		}
 	}
-	/* Perhaps the probes are wrong: a proxy need not let them through. */
+	/* All nodes appear down. Try them round-robin anyway, since a proxy may be blocking the
+	 * probes. */
 	b->node = (b->node + 1) % n;
 	return b->node;
 }
@@ -98,7 +99,7 @@ static struct operation *find_probe(const struct bridge *b, unsigned node)
 	return NULL;
 }
 
-/* Another one than the probe, which is under way there. */
+/* Return an operation other than a probe that is in flight to node, or NULL. */
 static struct operation *find_held(const struct bridge *b, unsigned node)
 {
 	struct queue *pos;
@@ -113,7 +114,7 @@ static struct operation *find_held(const struct bridge *b, unsigned node)
 	return NULL;
 }
 
-/* It serves: whoever waits for a node need not wait longer. */
+/* Mark a node as available and cancel the backoff of all operations that are waiting to retry. */
 static void node_came(struct bridge *b, struct bridge_node *n)
 {
 	struct queue *pos;
@@ -136,8 +137,8 @@ static bool begins_with(const struct buf *text, const char *word)
 void node_probed(struct bridge *b, const struct operation *probe)
 {
 	struct bridge_node *n = &b->nodes[probe->node];
-	/* Without a leader no node is ready, and all of them hold requests until there is one: that
-	 * is no reason to leave them. What has no such page is there all the same. */
+	/* Without a leader no node is ready, but all of them queue requests until one is elected,
+	 * so failing over would not help. A server without /readyz also counts as available. */
 	const bool serves = probe->code < 500 || begins_with(&probe->answer, "no_leader") ||
 	                    begins_with(&probe->answer, "syncing");
 
@@ -159,8 +160,9 @@ void node_lost(struct bridge *b, unsigned node, const char *why)
 	}
 }
 
-/* For how long it may be silent. A large message takes its time to get there, and then its node is
- * busy with it: who took that for a loss would send it to one node after the other. */
+/* Return how long a node may be idle before it is considered unreachable. The timeout grows with
+ * the bytes in flight: a large message takes time to transfer and process, and would otherwise time
+ * out on every node in succession. */
 static int64_t patience_ms(const struct bridge *b, unsigned node)
 {
 	int64_t ms = BRIDGE_PROBE_MS;
@@ -176,7 +178,7 @@ static int64_t patience_ms(const struct bridge *b, unsigned node)
 	return ms;
 }
 
-/* Since when it has said nothing. */
+/* Return the time when the probe was sent or the node last sent data, whichever is later. */
 static int64_t silent_since_ms(const struct bridge_node *n, const struct operation *probe)
 {
 	return n->heard_ms > probe->asked_ms ? n->heard_ms : probe->asked_ms;

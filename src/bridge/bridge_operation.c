@@ -1,4 +1,4 @@
-/* An operation's life: asked, broken, asked again elsewhere, given up. */
+/* Lifecycle of a bridge operation: sending, retrying on another node, and failing. */
 #include "bridge/bridge_operation.h"
 
 #include <assert.h>
@@ -10,9 +10,9 @@
 #include "mcp/protocol.h"
 
 enum {
-	STEADY_MS = 2000,      /* a stream that lasted for so long was a good one */
-	BACKOFF_MS = 50,       /* twice as long each time, */
-	BACKOFF_MAX_MS = 2000, /* ... up to here */
+	STEADY_MS = 2000,      /* a stream that lasts this long resets the backoff */
+	BACKOFF_MS = 50,       /* doubles with each retry */
+	BACKOFF_MAX_MS = 2000,
 };
 
 struct operation *operation_new(struct bridge *b, enum operation_kind kind, const void *text,
@@ -81,7 +81,7 @@ struct operation *operation_awaited(const struct bridge *b)
 	return NULL;
 }
 
-/* --- Its end without an answer ---------------------------------------------------------------- */
+/* --- Failure --------------------------------------------------------------------------------- */
 
 void operation_fail(struct bridge *b, struct operation *op, int code, const char *why, json_t *data)
 {
@@ -99,7 +99,8 @@ void operation_fail(struct bridge *b, struct operation *op, int code, const char
 	operation_free(b, op);
 }
 
-/* A result, so that the model reads it: an error would look as if nothing had happened. */
+/* Report "Outcome unknown" to the client and free op. It is sent as a tool result so that the model
+ * reads it; a JSON-RPC error would suggest that the call had no effect. */
 static void tell_unknown(struct bridge *b, struct operation *op)
 {
 	json_t *result = json_pack("{s:[{s:s, s:s}], s:b}", "content", "type", "text", "text",
@@ -134,14 +135,14 @@ void operation_give_up(struct bridge *b, struct operation *op)
 		               NULL);
 }
 
-/* --- Again ------------------------------------------------------------------------------------ */
+/* --- Retries --------------------------------------------------------------------------------- */
 
 static bool resumes(const struct operation *op)
 {
 	return op->events.last[0] != '\0' && !op->modern && head_is_plain(op->events.last);
 }
 
-/* Does the cluster recognise this request when it comes again? */
+/* Return true if the cluster will recognize op as a duplicate when it is resent. */
 static bool is_known(const struct bridge *b, const struct operation *op)
 {
 	const bool record_may_be_gone = b->requests - op->number >= BRIDGE_CALLS_SINCE ||
@@ -157,8 +158,9 @@ bool operation_is_unknown(const struct bridge *b, const struct operation *op)
 	return op->begun && op->changes && !is_known(b, op);
 }
 
-/* The first time at once: there are other nodes. Then at random, so that not all clients of a lost
- * node come together. */
+/* Return the delay before the next retry. The first retry is immediate, since other nodes are
+ * available. Later ones use exponential backoff with jitter, so that the clients of a failed node
+ * do not all reconnect at once. */
 static int64_t backoff_ms(struct bridge *b, unsigned tries)
 {
 	const int64_t most_ms = tries > 5 ? BACKOFF_MAX_MS : (int64_t)BACKOFF_MS << tries;
@@ -181,7 +183,7 @@ void operation_broke(struct bridge *b, struct operation *op)
 		operation_give_up(b, op);
 }
 
-/* --- What it asks ----------------------------------------------------------------------------- */
+/* --- Building HTTP requests ------------------------------------------------------------------ */
 
 bool operation_is_due(const struct bridge *b, const struct operation *op)
 {
@@ -202,7 +204,8 @@ static void put_session(struct bridge *b, const struct operation *op)
 		head_put(&b->head, "MCP-Protocol-Version", b->session.version);
 }
 
-/* By this the cluster knows a call that it has already: doc/protocol/request-records.md. */
+/* Add the Idempotency-Key header that lets the cluster deduplicate a mutating call. See
+ * doc/protocol/request-records.md. */
 static void put_name(struct bridge *b, const struct operation *op)
 {
 	if (op->changes)
@@ -217,7 +220,7 @@ static void begin_exchange(struct bridge *b, struct operation *op)
 		op->node = nodes_choose(b);
 	op->asked_ms = b->now_ms;
 	if (op->session != b->session.number)
-		op->events.last[0] = '\0'; /* a place in another session */
+		op->events.last[0] = '\0'; /* the event ID belongs to an earlier session */
 	op->session = b->session.number;
 	op->code = 0;
 	op->streams = false;

@@ -1,12 +1,12 @@
-/* One thing that is asked of the cluster, over one HTTP exchange or several; for the files of this
- * folder alone.
+/* Internal interface of the bridge. An operation is one logical request to the cluster, which may
+ * take several HTTP attempts.
  *
- *   bridge.c            lines of the client; what time brings; what is to be done
- *   bridge_operation.c  its life: asked, broken, asked again, given up
- *   bridge_answer.c     what came back
- *   bridge_session.c    the session, which is begun anew when the cluster lost it
- *   bridge_nodes.c      which node is asked, and which are lost
- *   bridge_tools.c      what is known of the tools that are called */
+ *   bridge.c            client input, timers and output actions
+ *   bridge_operation.c  sending, retrying and failing operations
+ *   bridge_answer.c     response handling
+ *   bridge_session.c    session tracking and reinitialization
+ *   bridge_nodes.c      node selection and health probes
+ *   bridge_tools.c      cache of tool definitions */
 #ifndef BRIDGE_OPERATION_H
 #define BRIDGE_OPERATION_H
 
@@ -21,89 +21,95 @@
 #include "mcp/sse_parser.h"
 
 enum operation_kind {
-	OPERATION_REQUEST, /* of the client, who waits for its answer */
-	OPERATION_NOTE,    /* a notification or response of the client */
-	OPERATION_FEED,    /* GET: the session's own stream */
-	OPERATION_PROBE,   /* GET /readyz of one node */
-	OPERATION_LEAVE,   /* DELETE: the session's end */
+	OPERATION_REQUEST, /* JSON-RPC request that expects a response */
+	OPERATION_NOTE,    /* notification or response sent by the client */
+	OPERATION_FEED,    /* GET: the session's SSE notification stream */
+	OPERATION_PROBE,   /* GET /readyz on one node */
+	OPERATION_LEAVE,   /* DELETE: terminates the session */
 };
 
+/* One logical request from the bridge to the cluster, including its retry state. It has at most one
+ * HTTP request in flight. */
 struct operation {
-	struct queue link; /* in the bridge's */
+	struct queue link; /* in bridge.operations */
 	enum operation_kind kind;
 
-	/* Of a message: */
+	/* The JSON-RPC message. */
 	struct buf text;
-	struct buf headers; /* that go with it */
-	json_t *id;         /* REQUEST; owned */
-	bool modern;        /* 2026-07-28: it belongs to no session */
-	bool changes;       /* perhaps: it must not be done twice */
-	bool begins;        /* initialize */
-	bool lists;         /* tools/list */
-	bool listens;       /* subscriptions/listen: it has no end */
-	json_t *wanted;     /* ... of these changes; owned */
-	bool acknowledged;  /* ... which its client knows */
-	bool waits;         /* ... until we have that, too */
-	bool ours;          /* the client does not know of it */
-	bool cancelled;     /* its answer is for nobody; text is the cancellation now */
+	struct buf headers; /* HTTP headers derived from the message */
+	json_t *id;         /* JSON-RPC request ID; owned */
+	bool modern;        /* uses MCP 2026-07-28 */
+	bool changes;       /* may have side effects, so must not execute twice */
+	bool begins;
+	bool lists;
+	bool listens;       /* subscriptions/listen, which never completes */
+	json_t *wanted;     /* notifications requested by subscriptions/listen; owned */
+	bool acknowledged;  /* the client has received the subscription acknowledgment */
+	bool waits;         /* held until the internal tools/list completes */
+	bool ours;          /* created by the bridge; invisible to the client */
+	bool cancelled;     /* discard the response; text now holds the cancellation */
 
-	/* Of its exchange: */
-	uint64_t exchange; /* 0: none is under way */
+	/* The current HTTP attempt. */
+	uint64_t exchange; /* 0 if no HTTP request is in flight */
 	unsigned node;
 	int64_t asked_ms;
-	unsigned code; /* 0: no head yet */
+	unsigned code; /* 0 until the response headers arrive */
 	bool streams;
 	struct event_reader events;
-	struct buf answer; /* that is no stream */
+	struct buf answer; /* body of a non-streaming response */
 
-	/* Of those before: */
-	bool begun;       /* somebody may work on it */
-	bool forgotten;   /* ... and its record is gone */
-	bool missed;      /* FEED, `listens`: there was none for a while */
-	uint64_t session; /* number of the one that it was asked in */
-	uint64_t number;  /* among all requests */
+	/* State kept across attempts. */
+	bool begun;       /* a node may have started executing the request */
+	bool forgotten;   /* the cluster no longer has the call's journal */
+	bool missed;      /* the notification stream was interrupted */
+	uint64_t session; /* generation of the session it was last sent in */
+	uint64_t number;  /* sequence number among all client requests */
 	unsigned tries;
-	int64_t due_ms; /* of the next one */
+	int64_t due_ms; /* earliest time of the next attempt */
 	int64_t created_ms;
-	int64_t served_ms; /* when a node had it last */
+	int64_t served_ms; /* when a node last served this operation */
 };
 
+/* The URLs and health of one cluster node, as seen by the bridge. */
 struct bridge_node {
 	char *url;    /* owned */
 	char *readyz; /* owned */
-	bool away;    /* the last that was heard: it cannot serve, or does not answer */
+	bool away;    /* last seen not ready or unreachable */
 	int64_t probed_ms;
-	int64_t heard_ms; /* the last part of any response */
+	int64_t heard_ms; /* when response data last arrived */
 };
 
 enum session_state { SESSION_NONE, SESSION_OPENING, SESSION_OPEN };
 
+/* The MCP session that the bridge holds for its client, and the requests needed to recreate it. */
 struct bridge_session {
 	enum session_state state;
-	uint64_t number;              /* of this process */
-	char id[EVENT_LAST_MAX];      /* "": the server has no sessions */
-	char version[EVENT_LAST_MAX]; /* of the protocol */
-	struct buf hello;             /* the client's initialize */
-	json_t *settings;             /* name -> text of what the client set; owned */
+	uint64_t number;              /* incremented each time the bridge opens a session */
+	char id[EVENT_LAST_MAX];      /* Mcp-Session-Id, or "" if the server has no sessions */
+	char version[EVENT_LAST_MAX]; /* negotiated protocol version */
+	struct buf hello;             /* the client's request, kept for replay */
+	/* requests to replay, by resource URI ("" for the log level); owned */
+	json_t *settings;
 };
 
+/* State of the bridge between one stdio MCP client and a cluster. */
 struct bridge {
 	struct bridge_node nodes[BRIDGE_NODES_MAX];
 	size_t n_nodes;
-	unsigned node; /* that is asked as long as it serves */
+	unsigned node; /* index of the node in use until it fails */
 	struct bridge_session session;
-	json_t *tools; /* name -> what tools/list told of it; owned */
+	json_t *tools; /* tool definitions from tools/list, by name; owned */
 	struct buf authorization;
 	struct prng random;
-	uint64_t key; /* of this process */
+	uint64_t key; /* random; unique to this process */
 	int64_t now_ms;
 
-	struct buf line; /* of the client, not at its end yet */
+	struct buf line; /* incomplete input line from the client */
 	struct queue operations;
 	unsigned n_operations;
-	uint64_t exchanges; /* so many were begun */
+	uint64_t exchanges; /* ID of the most recently started HTTP request */
 	uint64_t requests;
-	size_t waiting; /* bytes of all texts */
+	size_t waiting; /* total message size of all operations */
 
 	bool input_ended;
 	bool patient;
@@ -111,90 +117,111 @@ struct bridge {
 	bool leaving;
 	int64_t leaving_ms;
 
-	struct buf said; /* lines for the client */
+	struct buf said; /* lines waiting to be written to the client */
 	struct buf warned;
-	struct buf dropped; /* numbers of exchanges */
-	struct buf given;   /* what the last action told */
-	struct buf head;    /* ... of its request */
+	struct buf dropped; /* uint64_t IDs of HTTP requests to abort */
+	struct buf given;   /* storage for the last action's text */
+	struct buf head;    /* storage for the last action's HTTP headers */
 };
 
 /* --- bridge_operation.c ----------------------------------------------------------------------- */
 
-/* Due at once. text: copied; len 0: none. Memory that is short ends the process: without a little
- * of it there is no service. */
+/* Create and queue an operation that is due immediately. text is the message body and is copied;
+ * len may be 0. Aborts the process if out of memory, since the bridge cannot continue. */
 struct operation *operation_new(struct bridge *b, enum operation_kind kind, const void *text,
                                 size_t len);
-/* Its exchange, too, if there is one. */
+/* Free an operation and abort its in-flight HTTP request, if any. */
 void operation_free(struct bridge *b, struct operation *op);
-/* The exchange that is under way is not wanted any more. */
+/* Abort the operation's in-flight HTTP request, if any, but keep the operation. */
 void operation_drop(struct bridge *b, struct operation *op);
-/* That exchange brought no answer: it is asked again, or its client told that nobody knows. op may
- * be gone. */
+/* Handle an HTTP attempt that ended without a JSON-RPC response: schedule a retry with backoff, or
+ * report "Outcome unknown" if a retry is not safe. May free op. */
 void operation_broke(struct bridge *b, struct operation *op);
-/* It may have been done, and would be done again if it was asked again. */
+/* Return true if op is a mutating call that may already have executed and that the cluster might
+ * not deduplicate if it were resent. */
 bool operation_is_unknown(const struct bridge *b, const struct operation *op);
-/* No node had it for too long. op is gone. */
+/* Stop retrying op and free it. The client receives "Outcome unknown" for a mutating call that may
+ * have started, and an error for any other request. */
 void operation_give_up(struct bridge *b, struct operation *op);
-/* Answer with an error. Takes data; NULL: none. op is gone. */
+/* Fail op with a JSON-RPC error and free it. If op is not a client request, reason is logged
+ * instead. Takes ownership of data, which may be NULL. */
 void operation_fail(struct bridge *b, struct operation *op, int code, const char *why,
                     json_t *data);
-/* May it be asked now? */
+/* Return true if op can be sent now: it is not in flight, backing off, or waiting for the session
+ * or the tool list. */
 bool operation_is_due(const struct bridge *b, const struct operation *op);
-/* Begin its next exchange. */
+/* Start the next HTTP attempt for op and store the request to send in *ret. */
 void operation_ask(struct bridge *b, struct operation *op, struct bridge_action *ret);
-/* Somebody waits for it. */
+/* Return true if the client or the shutdown sequence is waiting for op to finish. This excludes
+ * health probes and long-lived notification streams. */
 bool operation_is_awaited(const struct operation *op);
-/* The first of those; NULL: there is none. */
+/* Return the oldest operation for which operation_is_awaited() is true, or NULL. */
 struct operation *operation_awaited(const struct bridge *b);
 
 /* --- bridge_answer.c -------------------------------------------------------------------------- */
 
-/* A response that is no stream is complete. op may be gone. */
+/* Handle the complete non-streaming HTTP response buffered in op. May free op. */
 void answer_take(struct bridge *b, struct operation *op);
-/* More of a stream. op may be gone. */
+/* Parse a chunk of an SSE response and handle each complete message in it. May free op. */
 void answer_stream(struct bridge *b, struct operation *op, const void *bytes, size_t len);
-/* What changed while there was no stream was told to nobody: say that all of it may have. */
+/* Notify the client that every list and resource it subscribes to may have changed. Called after a
+ * notification stream reconnects, because notifications sent in the meantime were lost. */
 void answer_catch_up(struct bridge *b, struct operation *op);
 
 /* --- bridge_session.c ------------------------------------------------------------------------- */
 
-/* The answer to initialize. result: NULL: it was refused. */
+/* Update the session from the response to the initialize request op, and open its notification
+ * stream. result is NULL if initialization failed. */
 void session_opened(struct bridge *b, const struct operation *op, const json_t *result);
-/* A node does not know it: begin another one, with all that the client set. op: who was told. */
+/* Open a new session after a node rejected op with an unknown session ID. The client's log level
+ * and subscriptions are then restored. Does nothing if op's session is already being replaced. */
 void session_lost(struct bridge *b, const struct operation *op);
-/* The client sends this in its session. */
+/* Record a client request that changes the log level or a resource subscription, so that it can be
+ * replayed in a new session. text is the serialized message. Other requests are ignored. */
 void session_remember(struct bridge *b, const struct rpc_message *message, const void *text,
                       size_t len);
 
 /* --- bridge_nodes.c --------------------------------------------------------------------------- */
 
-/* ST_INVALID, ST_NOMEM. */
+/* Copy the node URLs from config and select a random initial node. Returns ST_NOMEM, or ST_INVALID
+ * if a URL or the number of URLs is invalid. */
 CHECKED enum status nodes_open(struct bridge *b, const struct bridge_config *config);
+
+/* Free the node URLs allocated by bridge_nodes_init(). */
 void nodes_close(struct bridge *b);
-/* The one that is asked next. */
+/* Return the index of the node for the next request: the current node if it is up, otherwise the
+ * next one that is. If all nodes are down, they are tried round-robin. */
 unsigned nodes_choose(struct bridge *b);
-/* It did not answer, or said that it cannot. */
+/* Mark a node as down because it failed to respond or is not ready. If the node was up and reason
+ * is not NULL, reason is logged. */
 void node_failed(struct bridge *b, unsigned node, const char *why);
-/* What it said to a probe. */
+/* Mark a node as up or down based on its response to a /readyz probe. */
 void node_probed(struct bridge *b, const struct operation *probe);
-/* It said nothing: whatever it holds may be held for ever, and is asked elsewhere. */
+/* Mark an unresponsive node as down, abort its in-flight requests, which might otherwise hang
+ * forever, and retry them on other nodes where that is safe. */
 void node_lost(struct bridge *b, unsigned node, const char *why);
-/* Ask those that matter how they are. */
+/* Schedule periodic /readyz probes for nodes that are down or have requests in flight, and fail
+ * over from nodes whose probe has timed out. */
 void nodes_watch(struct bridge *b);
 
 /* --- bridge_tools.c --------------------------------------------------------------------------- */
 
-/* Whether a request changes something, and its headers; it waits if that is not known. */
+/* Determine whether a request is mutating and build its HTTP headers from the cached tool
+ * definitions. A sessionless call to an unknown tool is held while the tool list is fetched. */
 void tools_describe(struct bridge *b, struct operation *op, const struct rpc_message *message);
-/* The result of this tools/list. */
+/* Cache the tool definitions in a tools/list result. If op is an internal request, also fetch the
+ * next page. */
 void tools_learn(struct bridge *b, const struct operation *op, const json_t *result);
-/* One that we asked for is over: who waits for it goes on, whatever it told. */
+/* Release the calls that are waiting for the tool list, unless another page is being fetched.
+ * Called when an internal tools/list request ends, whether or not it succeeded. */
 void tools_listed(struct bridge *b);
 
 /* --- bridge.c --------------------------------------------------------------------------------- */
 
-/* A line for the client: JSON. */
+/* Queue a serialized JSON-RPC message for the client as a single line. */
 void bridge_say(struct bridge *b, struct bytes_view text);
+
+/* Queue a printf-formatted warning, to be returned as a BRIDGE_WARN action. */
 void bridge_warn(struct bridge *b, const char *fmt, ...) PRINTF(2, 3);
 
 #endif

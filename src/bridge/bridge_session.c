@@ -1,5 +1,6 @@
-/* The session that the cluster keeps for this client (MCP until 2025-11-25). On standard input and
- * output there is none, so its client cannot know that it was lost: while a laptop slept, say. */
+/* The MCP session that the bridge holds for its client (MCP 2025-11-25 and earlier). The stdio
+ * transport has no sessions, so the client cannot detect that one has expired, for example while a
+ * laptop was asleep. The bridge recreates it transparently. */
 #include <stdio.h>
 #include <string.h>
 
@@ -21,7 +22,8 @@ static struct operation *find_feed(const struct bridge *b)
 	return NULL;
 }
 
-/* All that the client set in the session that is gone. */
+/* Send notifications/initialized, then replay the log level and subscriptions of the expired
+ * session. */
 static void restore(struct bridge *b)
 {
 	const char *name;
@@ -65,7 +67,7 @@ void session_lost(struct bridge *b, const struct operation *op)
 	struct operation *hello;
 
 	if (s->state != SESSION_OPEN || op->session != s->number)
-		return; /* there is another one, or will be */
+		return; /* the session has been or is being replaced */
 	bridge_warn(b, "the session is over: another one begins");
 	s->state = SESSION_OPENING;
 	hello = operation_new(b, OPERATION_REQUEST, s->hello.base, s->hello.len);

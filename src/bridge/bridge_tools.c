@@ -1,6 +1,6 @@
-/* What tools/list told of each tool: whether it only reads, and which arguments are headers. A
- * client of 2026-07-28 that calls one without having asked for the list does not notice that we do.
- */
+/* Cache of tools/list results, used to determine which tools are read-only and which arguments map
+ * to HTTP headers. If an MCP 2026-07-28 client calls a tool without listing it first, the bridge
+ * fetches the list transparently. */
 #include <string.h>
 
 #include "bridge/bridge_operation.h"
@@ -35,7 +35,7 @@ static bool is_listing(const struct bridge *b)
 	return false;
 }
 
-/* params: of tools/list, which it takes. */
+/* Queue an internal tools/list request. Takes ownership of params. */
 static void ask_for_list(struct bridge *b, json_t *params)
 {
 	json_t *root = json_pack("{s:s, s:s, s:s, s:o}", "jsonrpc", "2.0", "id", "tools", "method",

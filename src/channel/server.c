@@ -15,19 +15,19 @@
 enum { READ_CHUNK = 256 * 1024, COOKIE_MAX = 512 };
 
 struct client {
-	uv_tcp_t tcp;      /* must be first: handles are told apart by their data */
-	uv_write_t write;  /* at most one is under way */
-	struct queue link; /* in clients.dirty while answers wait to be sent */
+	uv_tcp_t tcp;      /* must be first; handles are identified by their data pointer */
+	uv_write_t write;  /* at most one write is in flight */
+	struct queue link; /* in channel_server.dirty while responses are queued */
 	struct clients *all;
-	struct place place; /* kept by who has proved the cookie */
+	struct place place; /* protected from eviction once authenticated */
 	bool writing;
-	bool paused; /* not read from */
+	bool paused; /* reading is stopped for backpressure */
 	bool closing;
-	unsigned under_way;          /* requests without an answer */
-	uint8_t nonce[CLIENT_NONCE]; /* ours */
-	struct buf in;               /* a frame that came in part */
-	struct buf out;              /* answers to send */
-	struct buf sending;          /* being written */
+	unsigned under_way;          /* requests awaiting a response */
+	uint8_t nonce[CLIENT_NONCE]; /* the server's handshake nonce */
+	struct buf in;               /* received bytes not yet processed */
+	struct buf out;              /* queued responses */
+	struct buf sending;          /* data of the write in flight */
 };
 
 struct clients {
@@ -42,7 +42,7 @@ struct clients {
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	uint8_t chunk[READ_CHUNK]; /* what libuv reads into */
+	uint8_t chunk[READ_CHUNK]; /* read buffer shared by all connections */
 };
 
 static void maybe_closed(struct clients *all)
@@ -102,7 +102,7 @@ static void sent(uv_write_t *write, int status)
 	resume(k);
 }
 
-/* All that waits, in one write. */
+/* Send all queued output in a single write, unless a write is already in flight. */
 static void client_send(struct client *k)
 {
 	struct buf swap = k->sending;
@@ -189,7 +189,7 @@ static void on_frame(struct client *k, const struct client_frame *frame)
 	}
 }
 
-/* Hand over the whole frames in front. Returns how many bytes they were. */
+/* Dispatch the complete frames at the start of bytes. Returns the number of bytes consumed. */
 static size_t take_frames(struct client *k, const uint8_t *bytes, size_t len)
 {
 	struct client_frame frame;
@@ -240,7 +240,7 @@ static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 		client_close(k);
 		return;
 	}
-	/* Whole frames are read where they are; only a part of one is kept. */
+	/* Parse complete frames directly from the read buffer and copy only the remainder. */
 	if (k->in.len == 0)
 		done = take_frames(k, bytes, (size_t)n);
 	if (k->closing)
@@ -258,7 +258,8 @@ static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	}
 }
 
-/* Half of what was too much is gone: read on. */
+/* Resume reading from a paused client once its in-flight requests and queued output are down to
+ * half of their limits. */
 static void resume(struct client *k)
 {
 	if (!k->paused || k->closing || k->under_way > CLIENT_UNDER_WAY_MAX / 2 ||
@@ -295,7 +296,7 @@ void clients_answer(struct clients *all, uint64_t client, uint64_t tag, enum cli
 		return;
 	assert(k->under_way > 0);
 	k->under_way--;
-	/* Large values come one at a time. */
+	/* The output buffer has space for only one blob beyond its normal limit. */
 	if (len > CLIENT_FRAME_MAX && k->out.len + k->sending.len >= CLIENT_OUT_MAX) {
 		frame.outcome = CLIENT_BUSY;
 		frame.len = 0;

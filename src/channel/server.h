@@ -1,11 +1,12 @@
-/* The client channel: programs that keep sessions here over plain TCP.
+/* Server for the client channel, a plain TCP protocol for programs that store sessions in the
+ * cluster.
  *
- * A connection proves the cookie both ways (wire.h), then sends requests without waiting
- * for answers; answers come in any order, each with its request's tag. A client with too much
- * under way, or that does not take its answers, is not read from until it does: nothing grows
- * without bound, nothing is dropped. What one turn answers leaves in one write.
+ * After mutual authentication with the cookie (wire.h), a client may pipeline requests. Responses
+ * arrive in any order and carry the tag of their request. If a client has too many requests in
+ * flight or does not read its responses, the server stops reading from it, which bounds memory
+ * without dropping anything. The responses of one loop iteration are sent in a single write.
  *
- * Knows nothing of sessions: whole frames go to the owner. */
+ * The server does not interpret requests; it passes complete frames to a callback. */
 #ifndef CHANNEL_SERVER_H
 #define CHANNEL_SERVER_H
 
@@ -19,46 +20,54 @@ struct uv_loop_s;
 struct clients;
 
 enum {
-	CLIENTS_MAX = 4096, /* connections; each further one is refused */
-	/* Of these, without proof: the clients of a dead node, who all come at once. */
+	CLIENTS_MAX = 4096, /* further connections are rejected */
+	/* Limit on unauthenticated connections, sized for all clients of a failed node reconnecting
+	 * at once. */
 	CLIENTS_UNPROVED_MAX = 2048,
-	CLIENT_UNDER_WAY_MAX = 256, /* requests of one connection: answers of 16 MiB at most */
-	CLIENT_OUT_MAX = 4 * 1024 * 1024,    /* answers that one connection has not taken */
-	CLIENT_LARGE_MAX = 17 * 1024 * 1024, /* and a value that came in parts */
-	CLIENT_GREETING_MS = 5000,           /* who has not proved the cookie by then is closed */
+	CLIENT_UNDER_WAY_MAX = 256, /* requests per connection; up to 16 MiB of responses */
+	CLIENT_OUT_MAX = 4 * 1024 * 1024,    /* unsent response bytes per connection */
+	CLIENT_LARGE_MAX = 17 * 1024 * 1024, /* extra output space for one blob */
+	CLIENT_GREETING_MS = 5000,           /* unauthenticated connections are then closed */
 };
 
+/* Callback through which the client channel server delivers requests. */
 struct clients_ops {
 	void *arg;
-	/* A WRITE or READ frame. Answer exactly once with clients_answer(), now or later; the
-	 * frame's bytes live during the call. */
+	/* Called for each WRITE or READ frame. Respond exactly once with channel_server_respond(),
+	 * immediately or later. The frame's data is valid only during the call. */
 	void (*request)(void *arg, uint64_t client, const struct client_frame *frame);
 };
 
+/* Identity, shared secret and listen address of the client channel server. */
 struct clients_config {
 	const char *node_name;
 	const char *cookie;    /* copied */
-	const char *interface; /* address of this host, IPv4 or IPv6; "": all */
+	const char *interface; /* local IPv4 or IPv6 address, or "" for all interfaces */
 	uint16_t port;
 };
 
-/* Listen. ST_EXISTS: the port is in use; ST_INVALID: the address is not of this machine; ST_IO;
- * ST_NOMEM. Copies. */
+/* Start a client channel server on loop. config and ops are copied. Returns ST_EXISTS if the port
+ * is in use, ST_INVALID if the address is not local or the node name or cookie is too long, ST_IO
+ * or ST_NOMEM. */
 CHECKED enum status clients_open(struct uv_loop_s *loop, const struct clients_config *config,
                                  const struct clients_ops *ops, struct clients **ret);
 
-/* Answer a request of a client. No effect when it is gone. */
+/* Queue the response to the request identified by client_id and tag. The payload is copied. Does
+ * nothing if the client has disconnected. */
 void clients_answer(struct clients *all, uint64_t client, uint64_t tag, enum client_outcome outcome,
                     const uint8_t *bytes, size_t len);
 
-/* Send what was answered: once at the end of a turn. */
+/* Send all queued responses. Call once at the end of each event loop iteration. */
 void clients_flush(struct clients *all);
 
-/* How many are connected and have proved the cookie. */
+/* Return the number of authenticated connections. */
 size_t clients_count(const struct clients *all);
 
-/* Hang up; closed_cb when all handles are closed; then clients_free(). */
+/* Close the listener and all connections. closed_cb runs once all handles are closed; after that,
+ * call channel_server_free(). */
 void clients_close(struct clients *all, void (*closed_cb)(void *arg), void *arg);
+
+/* Free the server after channel_server_close() has completed. server may be NULL. */
 void clients_free(struct clients *all);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "base/cursor.h"
 
-enum { HEAD = 4, ID_BYTES = 16, WHO = 16 /* with its NUL */ };
+enum { HEAD = 4, ID_BYTES = 16, WHO = 16 /* including the NUL */ };
 
 enum status client_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret)
 {

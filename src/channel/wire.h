@@ -1,15 +1,17 @@
-/* Bytes of the client channel, version 1: documented in doc/protocol/client-channel.md. Pure.
+/* Wire format of the client channel, version 1 (doc/protocol/client-channel.md). Performs no I/O.
  *
- * Frames in both directions: u32 length of what follows, u8 type, then by type (integers
- * big-endian). The server speaks first.
+ * A frame consists of a u32 length of the remaining bytes, a u8 type and a payload. Integers are
+ * big-endian. The last field of write, read and done extends to the end of the frame. The server
+ * sends the first frame.
  *
- *    1 hello    u8 version, 32 bytes nonce, text16 node name            server
- *    2 proof    32 bytes nonce, 32 bytes proof of the cookie            client
- *    3 welcome  32 bytes proof of the cookie                            server
- *    4 refused  text16 why; the connection ends                         server
- *   16 write    u64 tag, command to the end (session-commands.md)       client
- *   17 read     u64 tag, 16 bytes session id, key to the end            client
- *   32 done     u64 tag, u8 outcome, result or value to the end         server */
+ *   Type        Payload                                         Sender
+ *    1 hello    u8 version, 32-byte nonce, text16 node name     server
+ *    2 proof    32-byte nonce, 32-byte cookie proof             client
+ *    3 welcome  32-byte cookie proof                            server
+ *    4 refused  text16 reason; the connection is then closed    server
+ *   16 write    u64 tag, command (session-commands.md)          client
+ *   17 read     u64 tag, 16-byte session ID, key                client
+ *   32 done     u64 tag, u8 outcome, result or value            server */
 #ifndef CHANNEL_WIRE_H
 #define CHANNEL_WIRE_H
 
@@ -25,7 +27,7 @@ enum {
 	CLIENT_NONCE = 32,
 	CLIENT_PROOF = 32,
 	CLIENT_NAME_MAX = 256,
-	CLIENT_FRAME_MAX = 128 * 1024, /* the longest command, and room */
+	CLIENT_FRAME_MAX = 128 * 1024, /* the largest command, plus headroom */
 	CLIENT_PROVE_MAX = 1 + CLIENT_NONCE + CLIENT_PROOF,
 };
 
@@ -39,7 +41,7 @@ enum client_frame_type {
 	CLIENT_DONE = 32,
 };
 
-/* Outcomes. Values are part of the protocol. */
+/* Result codes of a DONE frame. The numeric values are part of the protocol. */
 #define CLIENT_OUTCOME_MAP(X)                                                                 \
 	X(OK, 0, "done; a write's result follows, or a read's value")                         \
 	X(NOT_FOUND, 1, "read: no such session or key")                                       \
@@ -55,33 +57,40 @@ enum client_outcome {
 #undef CLIENT_OUTCOME_ENUM
 };
 
-/* One frame, still in the caller's bytes. */
+/* A decoded client channel frame. Its pointers refer to memory owned by the caller. */
 struct client_frame {
 	enum client_frame_type type;
-	uint64_t tag;         /* WRITE, READ, DONE: the client's */
+	uint64_t tag;         /* WRITE, READ, DONE: request tag chosen by the client */
 	const uint8_t *nonce; /* HELLO, PROVE */
 	const uint8_t *proof; /* PROVE, WELCOME */
 	uint8_t version;      /* HELLO */
 	uint8_t outcome;      /* DONE */
-	const uint8_t *id;    /* READ: the session's, 16 bytes */
-	const uint8_t *bytes; /* command, key, result, value, name or why */
-	size_t len;           /* of bytes */
+	const uint8_t *id;    /* READ: 16-byte session ID */
+	const uint8_t *bytes; /* payload: command, key, result, value, node name or reason */
+	size_t len;           /* payload length */
 };
 
-/* Length of the first frame with its head: ST_AGAIN: not all of it is there; ST_LIMIT: its length
- * says more than max, which is CLIENT_FRAME_MAX, or CLIENT_PROVE_MAX before the proof. */
+/* Store the size of the first frame in bytes, including its length prefix, in *ret. Returns
+ * ST_AGAIN if the frame is incomplete, or ST_LIMIT if its declared length exceeds max. Pass
+ * CLIENT_PROVE_MAX before authentication and CLIENT_FRAME_MAX afterward. */
 CHECKED enum status client_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret);
-/* Read one whole frame. ST_MALFORMED, ST_UNSUPPORTED (type). */
+/* Decode exactly one complete frame. The pointers in *ret refer to the input. Returns ST_MALFORMED
+ * if the frame is invalid, or ST_UNSUPPORTED if its type is unknown. */
 CHECKED enum status client_frame_decode(const uint8_t *bytes, size_t len, struct client_frame *ret);
+
+/* Append the encoded frame to b, including its length prefix. Errors are reported by
+ * buf_status(). */
 void client_frame_encode(struct buf *b, const struct client_frame *f);
 
-/* HMAC-SHA256 under the cookie over who proves and both nonces, the prover's peer's first.
- * ST_IO: the library refused. */
+/* Compute the handshake proof: HMAC-SHA256, keyed with the cookie, of the prover's role label
+ * (server or client), peer_nonce and own_nonce. Returns ST_IO if OpenSSL fails. */
 CHECKED enum status client_proof(const char *cookie, bool server, const uint8_t *peer_nonce,
                                  const uint8_t *own_nonce, uint8_t ret[CLIENT_PROOF]);
-/* In constant time. */
+/* Compare two handshake proofs of CLIENT_PROOF_SIZE bytes in constant time. */
 bool client_proof_equal(const uint8_t *a, const uint8_t *b);
 
+/* Return a static description of an enum client_outcome value, or "unknown outcome" if it is out of
+ * range. */
 const char *client_outcome_text(unsigned outcome);
 
 #endif

@@ -11,8 +11,8 @@
 #include "os/lockfile.h"
 
 enum {
-	LOOKUP_MS = 1000, /* of this host's own name, which it should know itself */
-	DISK_MS = 1000,   /* a look at one small file */
+	LOOKUP_MS = 1000, /* for the local host name, which should resolve locally */
+	DISK_MS = 1000,   /* for accessing one small file */
 };
 
 extern char **environ;
@@ -25,7 +25,8 @@ static bool is_release(const char *root)
 	return access(path, R_OK | X_OK) == 0;
 }
 
-/* The release is what ERLMCP_ROOT says, or the tree around the program's own file. */
+/* Set c->root to the release directory: ERLMCP_ROOT if set, otherwise the release that contains the
+ * executable. */
 static void find_root(struct cli *c)
 {
 	const char *given = getenv("ERLMCP_ROOT");
@@ -68,7 +69,7 @@ void cli_diagnostics(const struct cli *c, enum config_severity least)
 		(void)fprintf(stderr, "%s: and %zu more\n", c->program, c->config.n_dropped);
 }
 
-/* Instead of asking a name server: the name is only shown. */
+/* Resolver that returns 127.0.0.1 without a DNS query, for when the host name is only displayed. */
 static bool assume(void *arg, const char *host, char *ret, size_t cap)
 {
 	(void)arg;
@@ -90,7 +91,8 @@ static void look_up(void *arg, int fd)
 		(void)dprintf(fd, "%s", l->address);
 }
 
-/* Then a has what it wrote. End it in any case. */
+/* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
+ * in task->out. The caller must call fork_task_close() in either case. */
 static bool ends_within(struct aside *a, void (*work)(void *arg, int fd), void *arg, int64_t ms)
 {
 	const int64_t until_ms = aside_now_ms() + ms;
@@ -102,7 +104,8 @@ static bool ends_within(struct aside *a, void (*work)(void *arg, int fd), void *
 	return a->fd < 0;
 }
 
-/* Who only shows something waits no longer for a name server that a partition has cut off. */
+/* Resolve host with a timeout, so that display commands do not hang when a partition makes DNS
+ * unreachable. */
 static bool resolve_soon(void *arg, const char *host, char *ret, size_t cap)
 {
 	struct lookup l = {.host = host};
@@ -166,7 +169,8 @@ bool cli_disk_answers(const struct cli *c)
 	return answers;
 }
 
-/* A node that has ever run leaves its identity. */
+/* Report that the node is not running. A node that has ever run leaves an identity file, so a
+ * missing file may mean that the data directory was lost. */
 static void tell_absent(const struct cli *c, const char *socket)
 {
 	const struct node_config *v = &c->config.values;
@@ -183,7 +187,7 @@ static void tell_absent(const struct cli *c, const char *socket)
 	              socket, empty ? ". If its process is there, restart it" : "");
 }
 
-/* Why nobody answered, with what to do about it. */
+/* Print the cause of a failed control request to stderr, with a suggested fix. */
 static void explain(const struct cli *c, enum status st, int timeout_ms)
 {
 	const struct node_config *v = &c->config.values;
@@ -235,7 +239,7 @@ int cli_ask(struct cli *c, const struct control_request *request, struct control
 	st = control_call(request, ret);
 	if (st == ST_OK)
 		return CLI_OK;
-	/* Perhaps the files are wrong about where the node is. */
+	/* A configuration error may have directed the request to the wrong socket. */
 	cli_diagnostics(c, DIAGNOSTIC_ERROR);
 	explain(c, st, request->timeout_ms);
 	return CLI_DOWN;
@@ -276,7 +280,8 @@ static int usage(const struct cli *c, const struct cli_verb *v)
 	return CLI_USAGE;
 }
 
-/* Take --key value or --key=value at argv[i]; returns how many words, 0 when it is no option. */
+/* Collect the option at argv[i], given as --key value or --key=value. Returns the number of
+ * arguments consumed, or 0 if argv[i] is not an option. */
 static int take_option(struct cli *c, int argc, char **argv, int i)
 {
 	const int n = strchr(argv[i], '=') != NULL || i + 1 == argc ? 1 : 2;
@@ -297,7 +302,7 @@ static bool own_flag(const struct cli_verb *v, const char *word)
 	return false;
 }
 
-/* Those before "--": what is behind it is another program's. */
+/* Return the number of arguments before "--". The rest belong to another program. */
 static int own_words(int argc, char **argv)
 {
 	int n = 0;
@@ -307,9 +312,9 @@ static int own_words(int argc, char **argv)
 	return n;
 }
 
-/* Sort the words behind the verb into its arguments (with its flags, compacted to the front of
- * argv) and configuration options. Returns the number of words kept; *ret_n counts arguments. All
- * from "--" on is kept, and not counted. */
+/* Move configuration options from argv to c->options, and compact the command's arguments and flags
+ * to the front of argv. Returns the new argc and stores the number of positional arguments in
+ * *ret_n. Everything from "--" on is kept but not counted in *ret_n. */
 static int sort_words(struct cli *c, const struct cli_verb *v, int argc, char **argv, int *ret_n)
 {
 	const int own = own_words(argc, argv);
@@ -357,7 +362,7 @@ int cli_main(struct cli *c, const struct cli_verb *verbs, size_t n_verbs, int ar
 	char version[] = "version";
 	int i = 1;
 
-	/* Conventional spellings of two verbs. */
+	/* Accept the conventional flags as aliases for the help and version commands. */
 	if (argc == 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0))
 		argv[1] = help;
 	if (argc == 2 && strcmp(argv[1], "--version") == 0)

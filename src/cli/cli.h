@@ -1,5 +1,5 @@
-/* What the programs share: where the release is, what the configuration says, and how a
- * question gets to the running node. */
+/* Code shared by the command-line programs: command dispatch, locating the release, loading the
+ * configuration and sending requests to the running node. */
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 
@@ -9,10 +9,12 @@
 #include "config/config.h"
 #include "control/server.h"
 
+/* Exit codes of the command-line programs. */
 enum cli_exit {
 	CLI_OK = 0,
-	CLI_FAILED = 1, /* the node said no, or the expression raised */
-	CLI_DOWN = 2,   /* no node answers */
+	/* the node rejected the request, or the expression raised an exception */
+	CLI_FAILED = 1,
+	CLI_DOWN = 2,   /* the node is not responding */
 	CLI_USAGE = 64,
 	CLI_CONFIG = 78,
 };
@@ -21,57 +23,61 @@ enum { CLI_OPTIONS_MAX = 128, CLI_PATH_MAX = 1024 };
 
 struct cli_pages;
 
+/* Options and configuration for one invocation of a command-line program. */
 struct cli {
-	const char *program;            /* as people call it: "erlmcp" */
-	const struct cli_pages *pages;  /* what it can do: help, manual, completion */
-	char root[CLI_PATH_MAX];        /* of the release; "" when there is none */
+	const char *program;            /* program name, such as "erlmcp" */
+	const struct cli_pages *pages;  /* source for help, man page and completion */
+	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
 	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */
 	size_t n_options;
 	struct config config;
 };
 
-/* A command of a program. The table of them is also its help. */
+/* An entry in a program's command table, which drives both dispatch and help output. */
 struct cli_verb {
 	const char *name;
-	const char *args; /* as help shows them; "" for none */
-	const char *help; /* one sentence */
-	int min;          /* arguments, options not counted */
+	const char *args; /* argument synopsis for help, or "" */
+	const char *help; /* one-sentence description */
+	int min;          /* excluding options and flags */
 	int max;
-	const char *const *flags; /* its own flags without values, NULL-terminated; or NULL */
-	bool options;             /* configuration options may follow it, too */
+	const char *const *flags; /* NULL-terminated list of boolean flags; may be NULL */
+	bool options;             /* configuration options may also follow the command */
 	int (*run)(struct cli *c, int argc, char **argv);
 };
 
-/* Find the verb in argv, gather options, check the number of arguments and run it. */
+/* Look up the command named in argv, collect configuration options, check the argument count and
+ * run the command. Returns the process exit code. */
 int cli_main(struct cli *c, const struct cli_verb *verbs, size_t n_verbs, int argc, char **argv);
 
-/* True when flag is among the arguments. */
+/* Return true if flag appears in argv. */
 bool cli_flag(int argc, char **argv, const char *flag);
 
-/* What the configuration is read for. */
+/* The purpose for which the configuration is loaded, which determines how errors are handled. */
 enum cli_purpose {
-	CLI_RUN,  /* to be the node: every error counts, a missing cookie is made */
-	CLI_SHOW, /* to be printed: as CLI_RUN, but errors are the caller's to print */
-	CLI_ASK,  /* to find the running node, which must stay reachable whatever became of the
-	             files: only wrong options count, and no name is looked up, because that may
-	             wait for a name server which a partition has cut off */
+	CLI_RUN,  /* run a node: all errors are fatal and a missing cookie is generated */
+	CLI_SHOW, /* display the configuration: the caller prints validation errors */
+	/* contact the running node, even if the files are broken: only invalid options are fatal,
+	 * and DNS is skipped because it can block during a partition */
+	CLI_ASK,
 };
 
-/* Read the configuration. CLI_OK or CLI_CONFIG, with the errors on standard error. Call
- * config_close() in every case. */
+/* Load the configuration into c->config. Returns CLI_OK, or CLI_CONFIG after printing the errors to
+ * stderr. The caller must call config_close() in either case. */
 int cli_load(struct cli *c, enum cli_purpose purpose);
 
-/* Print diagnostics of at least this severity on standard error. */
+/* Print the configuration diagnostics of min_severity or higher to stderr. */
 void cli_diagnostics(const struct cli *c, enum config_severity least);
 
-/* Ask the node that the configuration names. On CLI_OK the caller closes the answer; otherwise
- * the failure was explained on standard error and CLI_DOWN is returned. */
+/* Send a request to the local node over its control socket. On CLI_OK, the caller must close the
+ * buffers in *ret. On failure, prints the cause to stderr and returns CLI_DOWN. */
 int cli_ask(struct cli *c, const struct control_request *request, struct control_answer *ret);
 
-/* False: whoever looks into the data directory may wait for ever, as its disk hangs. */
+/* Probe the data directory from a child process. Returns false if the probe does not finish within
+ * one second, in which case accessing the directory may block indefinitely. */
 bool cli_disk_answers(const struct cli *c);
 
-/* Ask, print what came back, return its exit code. */
+/* Run a control command on the local node and copy its output to stdout and stderr. Returns the
+ * command's exit code, or CLI_DOWN if the node is unreachable. */
 int cli_relay(struct cli *c, const char *verb, const char *const *args, size_t n_args,
               int timeout_ms);
 

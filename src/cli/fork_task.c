@@ -13,10 +13,10 @@
 enum {
 	ASIDE_MAX = 64,
 	READ_BYTES = 65536
-}; /* names and peers of 16 members, and what else there is */
+}; /* enough tasks to resolve and probe 16 members */
 
-/* Who waits for a disk may stay for ever: whoever reads what we print must not wait for that one.
- */
+/* Redirect the child's standard streams to /dev/null. A child blocked on a disk may never exit, and
+ * must not keep readers of the parent's output from seeing EOF. */
 static void leave_terminal(void)
 {
 	const int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -83,7 +83,7 @@ void aside_wait(struct aside *all, size_t n, int wait_ms)
 	}
 }
 
-/* Who waits for a disk cannot even be killed: nobody waits for that. */
+/* Reap with WNOHANG, because a child in uninterruptible disk sleep cannot be killed. */
 void aside_end(struct aside *a)
 {
 	if (a->fd >= 0)

@@ -1,5 +1,5 @@
-/* Work in a process of its own: whatever it waits for (a name server, a disk, a host that is gone),
- * it holds up nobody, and can be left alone. */
+/* Runs a function in a forked child process. If the function blocks on DNS, a disk or an
+ * unreachable host, the parent can continue and abandon it. */
 #ifndef CLI_FORK_TASK_H
 #define CLI_FORK_TASK_H
 
@@ -9,24 +9,28 @@
 
 #include "base/buf.h"
 
-enum { ASIDE_BYTES_MAX = 16 << 20 }; /* a node's answer */
+enum { ASIDE_BYTES_MAX = 16 << 20 }; /* large enough for a node's response */
 
+/* A function running in a forked child process, whose output is collected through a pipe. */
 struct aside {
-	pid_t pid;      /* 0: none */
-	int fd;         /* what it writes; -1: it is done */
-	struct buf out; /* ... so far; owned */
+	pid_t pid;      /* 0 if there is no child process */
+	int fd;         /* read end of the output pipe; -1 once the task has finished */
+	struct buf out; /* output collected so far; owned */
 };
 
-/* Begin work(arg, fd), which writes to fd. False: no process can be had, and *a is done. */
+/* Fork a child process that runs work(arg, fd) and writes its output to fd. Returns false, with the
+ * task marked as finished, if the pipe or process cannot be created. */
 bool aside_begin(struct aside *a, void (*work)(void *arg, int fd), void *arg);
 
-/* Take what they wrote, until one of them wrote or ended, or for so long. */
+/* Wait up to timeout_ms for any of the n tasks to produce output or finish, and append the
+ * available output to each task's buffer. */
 void aside_wait(struct aside *all, size_t n, int wait_ms);
 
-/* End it, if it has not ended by itself, and forget it. */
+/* Kill the child process if it is still running, and release the task's pipe and output buffer.
+ * Does not block. */
 void aside_end(struct aside *a);
 
-/* Milliseconds of a clock that nobody sets. */
+/* Return the monotonic time in milliseconds. */
 int64_t aside_now_ms(void);
 
 #endif

@@ -5,14 +5,15 @@
 
 enum { WIDTH = 80, INDENT = 6, HEAD_MAX = 96 };
 
-/* The next word of s; its length, 0 at the end. */
+/* Advance *s past whitespace and return the length of the next word, or 0 at the end of the
+ * string. */
 static size_t next_word(const char **s)
 {
 	*s += strspn(*s, " \n");
 	return strcspn(*s, " \n");
 }
 
-/* Words in lines behind an indent. */
+/* Print s, word-wrapped to WIDTH columns, with each line indented by indent spaces. */
 static void print_wrapped(const char *s, size_t indent)
 {
 	size_t column = 0;
@@ -72,7 +73,8 @@ int cli_pages_help(struct cli *c, int argc, char **argv)
 
 /* --- Manual page --------------------------------------------------------------------- */
 
-/* Text in roff: blanks evened out; nothing of it is a request. */
+/* Print s as one line of roff text, with whitespace collapsed and escaped so that it is not
+ * interpreted as a roff request. */
 static void roff(const char *s)
 {
 	size_t len;
@@ -150,9 +152,10 @@ int cli_pages_man(struct cli *c, int argc, char **argv)
 	return CLI_OK;
 }
 
-/* --- Completion ---------------------------------------------------------------------- */
+/* --- Shell completion ------------------------------------------------------------------------ */
 
-/* _erlmcp_admin: no function has a dash in its name. */
+/* Print the name of the completion function, such as _erlmcp_admin. Dashes become underscores to
+ * form a valid shell identifier. */
 static void print_function_name(const struct cli_pages *p)
 {
 	(void)printf("_");
@@ -194,7 +197,8 @@ static void print_verbs(const struct cli_pages *p)
 		(void)printf("%s%s", i == 0 ? "" : " ", p->verbs[i].name);
 }
 
-/* The words before the one that is being completed, flags left out: the command, and below it. */
+/* Print the bash completion script. It treats the first two non-flag arguments before the cursor as
+ * the command and subcommand. */
 static void bash(const struct cli_pages *p)
 {
 	(void)printf("# Completion of %s for bash; made by `%s completion bash`.\n", p->program,

@@ -1,4 +1,4 @@
-/* What is made of a program's table of commands: help, the manual page, completion for shells. */
+/* Generates help text, the man page and shell completion from a program's command table. */
 #ifndef CLI_HELP_H
 #define CLI_HELP_H
 
@@ -7,7 +7,7 @@
 
 #include "cli/cli.h"
 
-/* A command below a command: "cluster join". */
+/* Help entry for a subcommand, such as "cluster join". */
 struct cli_sub {
 	const char *topic;
 	const char *name;
@@ -15,31 +15,40 @@ struct cli_sub {
 	const char *help;
 };
 
+/* An exit code and its description, for help output and the man page. */
 struct cli_exit_text {
 	int code;
 	const char *text;
 };
 
+/* The description of a program from which its help, man page and shell completion are generated. */
 struct cli_pages {
 	const char *program;
-	const char *what;  /* in a phrase, for the head of the manual page */
-	const char *about; /* some sentences */
+	const char *what;  /* short phrase for the NAME section of the man page */
+	const char *about; /* paragraph for help output and the man page */
 	const struct cli_verb *verbs;
 	size_t n_verbs;
-	bool (*sub)(size_t i, struct cli_sub *ret); /* NULL: there are none */
+	bool (*sub)(size_t i, struct cli_sub *ret); /* NULL if no subcommands */
 	const struct cli_exit_text *exits;
 	size_t n_exits;
 };
 
-/* Commands that every program with pages has: all commands, at most 80 columns wide; the version;
- * the manual page, section 1, as roff; the script that completes the program's words in the shell
- * that argv names. */
+/* Implement the `help` command: print all commands and exit codes, wrapped to 80 columns. Returns
+ * CLI_OK. */
 int cli_pages_help(struct cli *c, int argc, char **argv);
+
+/* Implement the `version` command: print the program name and version. Returns CLI_OK. */
 int cli_pages_version(struct cli *c, int argc, char **argv);
+
+/* Print the program's section 1 man page to stdout in roff format. Returns CLI_OK. */
 int cli_pages_man(struct cli *c, int argc, char **argv);
+
+/* Print the completion script for the shell named by argv[0]. Returns CLI_OK, or CLI_USAGE if the
+ * shell is neither bash nor zsh. */
 int cli_pages_completion(struct cli *c, int argc, char **argv);
 
-/* One command with its help; blanks in the text are evened out, lines are broken. */
+/* Print the synopsis and description of one command to stdout. The description is word-wrapped,
+ * with whitespace collapsed. */
 void cli_pages_verb(const char *head, const char *args, const char *help);
 
 #endif

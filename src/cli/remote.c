@@ -9,7 +9,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 
-enum { ANSWER_MAX = 64 << 20 }; /* as large as a node's answer can be */
+enum { ANSWER_MAX = 64 << 20 }; /* maximum size of a node's response, in bytes */
 
 struct tool *remote_open(const struct cli *c)
 {

@@ -1,5 +1,6 @@
-/* Asks the nodes of the cluster: this host's over its control socket, the others as a hidden
- * Erlang node with the cluster's cookie, whether this host's node runs or not. */
+/* RPC from the command line to other cluster nodes. The local node is reached over its control
+ * socket; for the others, the program connects as a hidden Erlang node with the cluster's cookie,
+ * which works even if the local node is down. */
 #ifndef CLI_REMOTE_H
 #define CLI_REMOTE_H
 
@@ -12,9 +13,11 @@ struct cli;
 struct term;
 struct tool;
 
-/* Open what remote_text() needs. NULL: told on standard error. Close with tool_close(). */
+/* Create the hidden Erlang node used by remote_call_text(). On failure, prints the error to stderr
+ * and returns NULL. Release it with tool_close(). */
 struct tool *remote_open(const struct cli *c);
 
+/* An Erlang RPC: module:function(args) on the given node. */
 struct remote_call {
 	const char *node;
 	const char *module;
@@ -24,11 +27,13 @@ struct remote_call {
 	int timeout_ms;
 };
 
-/* The text behind {ok, Text}. ST_CLOSED: it does not answer; ST_UNSUPPORTED: it answers something
- * else, as an earlier release would. */
+/* Perform an Erlang RPC that returns {ok, Text}, and append Text to ret. Returns ST_CLOSED if the
+ * node does not respond, or ST_UNSUPPORTED if it returns any other term, as an older release
+ * would. */
 CHECKED enum status remote_text(struct tool *t, const struct remote_call *call, struct buf *ret);
 
-/* The full name of the node that is meant: "erlmcp@host", or only "host". */
+/* Expand name to a full node name in ret. A name such as "erlmcp@host" is copied unchanged; a bare
+ * host name gets the part before the "@" from the local node's name. */
 void remote_name(const struct cli *c, const char *word, char *ret, size_t cap);
 
 #endif

@@ -8,13 +8,14 @@
 #include "cli/status_internal.h"
 
 enum {
-	MATRIX_MAX = 16,      /* as many members as a cluster may have */
-	LINE_MAX_BYTES = 600, /* two long names in a sentence */
+	MATRIX_MAX = 16,      /* maximum cluster size */
+	LINE_MAX_BYTES = 600, /* fits a sentence with two long node names */
 	TEXT_MAX = 1024 * 1024,
-	NEARLY_PERCENT = 80, /* of a limit: time to do something before it is hit */
+	NEARLY_PERCENT = 80, /* report a limit once its usage exceeds this */
 };
 
-/* Of a minority. Who was to stop when it is over has stopped. */
+/* Render the shutdown countdown of a node in a minority partition. A node that still responds after
+ * the countdown has expired is not going to shut down. */
 static void countdown(const struct page *p, double left_ms)
 {
 	char left[32];
@@ -65,7 +66,7 @@ static void warnings(const struct page *p)
 	show_alarms(p);
 }
 
-/* When the state was last found equal to the others', and what is being fetched. */
+/* Render the last successful consistency check and the progress of any snapshot transfer. */
 static void checked(const struct page *p)
 {
 	const json_t *audit = json_object_get(p->status, "audit");
@@ -121,7 +122,7 @@ static void facts(const struct page *p)
 	show_versions(p);
 }
 
-/* The edge from one member to another, or NULL. */
+/* Return the connectivity edge between the members from and to, or NULL. */
 static const json_t *find_edge(const json_t *edges, const char *from, const char *to)
 {
 	const json_t *e;
@@ -151,7 +152,8 @@ static bool is_refused(const json_t *m)
 	return page_text(m, "refused")[0] != '\0';
 }
 
-/* Nothing is cut between two that refuse each other, nor to one that is dead. */
+/* Return the connectivity matrix label for an edge. A link that is down because of a rejected
+ * connection or a dead member is not shown as a partition. */
 static const char *cell(const struct page *p, const json_t *e)
 {
 	const json_t *up = json_object_get(e, "up");
@@ -220,7 +222,7 @@ static void cuts(const struct page *p)
 	}
 }
 
-/* True when each member is known to hear each other one. */
+/* Return true if the links between all n members are known to be up in both directions. */
 static bool all_hear_all(const json_t *edges, size_t n)
 {
 	const json_t *e;
@@ -263,7 +265,7 @@ static void matrix(const struct page *p)
 	cuts(p);
 }
 
-/* What one source says and another one denies. */
+/* Render the inconsistencies that the node found between its sources of cluster information. */
 static void disagreements(const struct page *p)
 {
 	const json_t *list = json_object_get(p->status, "disagreements");
@@ -276,7 +278,7 @@ static void disagreements(const struct page *p)
 		page_sentence(p, json_string_value(item), 3, 0);
 }
 
-/* Those that are nearly used up, or that something was refused for. */
+/* Render the limits that are nearly exhausted or have caused rejections. */
 static void limits(const struct page *p)
 {
 	const json_t *list = json_object_get(p->status, "limits");

@@ -1,4 +1,5 @@
-/* Shows a node's status (node/status_json.h) to a person: verdict first, 80 columns. */
+/* Renders a node's JSON status (node/status_json.h) for an 80-column terminal, starting with its
+ * overall state. */
 #ifndef CLI_STATUS_H
 #define CLI_STATUS_H
 
@@ -7,20 +8,25 @@
 
 #include "base/buf.h"
 
-/* Colour only on terminals, and not where NO_COLOR asks for none. */
+/* Return true if output to stream should be colored: it is a terminal and NO_COLOR is not set. */
 bool show_colour(FILE *to);
 
-/* True when the status says that the node serves and its HTTP thread is not stalled. */
+/* Return true if the JSON status reports that the node is serving and its HTTP thread is not
+ * stalled. */
 bool show_serving(const struct buf *json);
-/* True when the status says that the HTTP thread of any reachable member is stalled. */
+/* Return true if the JSON status reports a stalled HTTP thread on any reachable member. */
 bool show_any_stalled(const struct buf *json);
 
-/* Print the verdict and the members, or everything, on standard output. Returns what
- * show_serving() does. */
+/* Print the node's state, warnings and member table from its JSON status to stdout. Returns true if
+ * the node is serving, as cli_status_is_serving() does. */
 bool show_summary(const struct buf *json, bool colour);
+
+/* Print the full cluster report from a JSON status to stdout, including quorum, Raft state,
+ * connectivity and limits. Returns true if the node is serving. */
 bool show_cluster(const struct buf *json, bool colour);
 
-/* The same texts into a buffer, for tests. ST_MALFORMED: not a status. */
+/* Render a JSON status into b: the full cluster report if detailed is true, otherwise the summary.
+ * Returns ST_MALFORMED if json is not a status document. Exported for tests. */
 CHECKED enum status show_text(const struct buf *json, bool colour, bool everything, struct buf *b);
 
 #endif

@@ -1,14 +1,17 @@
-/* What status.c and status_members.c share; nobody else includes it. */
+/* Internal interface between status.c and status_members.c. */
 #ifndef CLI_STATUS_INTERNAL_H
 #define CLI_STATUS_INTERNAL_H
 
 #include "cli/format.h"
 
-/* All members in one table. lag_known: the node that answers knows what is committed. */
+/* Append the table of cluster members to the status page. Replication lag is shown only if
+ * lag_known is true, meaning that the queried node knows the current commit index. */
 void show_members(const struct page *p, bool lag_known);
-/* One line: which release runs where. */
+/* Append a line with the queried node's software version to the status page, followed by any
+ * reachable members that run a different version. */
 void show_versions(const struct page *p);
-/* Those of all members, each once. */
+/* Append the active alarms of the queried node and all reachable members to the status page. Alarms
+ * with identical text are printed once. */
 void show_alarms(const struct page *p);
 
 /* True if an element of the status's "members" is reachable and reports a stalled HTTP thread. */

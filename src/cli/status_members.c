@@ -1,17 +1,17 @@
-/* All members in one table, and the alarms of all of them. */
+/* Member table, version line and alarm list of the status output. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/status_internal.h"
 
 enum {
-	COLUMN_MAX = 17,   /* of names: a table with longer ones has them on lines of their own */
-	STATE_WIDTH = 11,  /* never heard */
-	ALARMED_MAX = 600, /* two long names in a sentence */
+	COLUMN_MAX = 17,   /* if a name is longer, all names get their own lines */
+	STATE_WIDTH = 11,  /* fits "not storing" */
+	ALARMED_MAX = 600, /* fits a sentence with two long node names */
 };
 
-/* Members are numbered in the order of their names, everywhere. Behind the number: ! it has alarms,
- * * it is the node that answers. */
+/* All output numbers the members in name order. The number is followed by "!" if the member has
+ * active alarms, or by "*" if it is the queried node. */
 static bool is_here(const json_t *m)
 {
 	return page_truth(m, "self") || page_truth(m, "heard");
@@ -29,7 +29,7 @@ bool show_member_is_stalled(const json_t *member)
 	return false;
 }
 
-/* 0: they do not fit into the table. */
+/* Return the width of the name column, or 0 if the names are too long for the table. */
 static int name_width(const json_t *members)
 {
 	const json_t *m;
@@ -44,8 +44,8 @@ static int name_width(const json_t *members)
 	return width > COLUMN_MAX ? 0 : (int)width;
 }
 
-/* What it does, in its own words; what became of it when it says nothing. A member that serves in a
- * cluster without some other one is sound itself. */
+/* Return the text for the State column: the state that the member reports or, if it is unreachable,
+ * why or for how long. "degraded" is shown as "serving" because the member itself is healthy. */
 static const char *state_of(const json_t *m, char ret[32])
 {
 	const char *state = page_text(m, "state");
@@ -69,7 +69,7 @@ static const char *role_of(const json_t *m)
 {
 	const char *role = page_text(m, "role");
 
-	/* Whom it follows, or whether it leads by now, nobody knows here. */
+	/* An unreachable voter may have changed its Raft role since it last reported. */
 	if (!is_here(m) && strcmp(role, "follower") == 0)
 		return "voter";
 	return strcmp(role, "learner") == 0 ? "standby" : role;
@@ -105,7 +105,7 @@ static void disk_figure(const struct page *p, const json_t *said)
 	buf_printf(p->b, " %7s", text);
 }
 
-/* lag_known: this node knows what is committed. */
+/* Print one table row. lag_known is true if the queried node knows the commit index. */
 static void member_row(const struct page *p, const json_t *m, size_t number, int width,
                        bool lag_known)
 {
@@ -163,9 +163,9 @@ void show_versions(const struct page *p)
 	buf_u8(p->b, '\n');
 }
 
-/* --- Alarms -------------------------------------------------------------------------- */
+/* --- Alarms ---------------------------------------------------------------------------------- */
 
-/* Members that say the same say it once. */
+/* Add an alarm to the list, merging it with an existing entry that has the same text. */
 static void alarm_add(json_t *all, const json_t *alarm, const char *who)
 {
 	const char *text = page_text(alarm, "text");

@@ -14,7 +14,7 @@
 #include "cluster/nonmembers.h"
 #include "cluster/view.h"
 
-/* --- Rolled-back disks --------------------------------------------------------------- */
+/* --- Rollback detection ---------------------------------------------------------------------- */
 
 static struct identity_member *recorded(struct cluster *c, struct member *m)
 {
@@ -31,7 +31,8 @@ static struct identity_member *recorded(struct cluster *c, struct member *m)
 	return NULL;
 }
 
-/* Highest boot counter that this incarnation of m ever announced to us; 0: none. */
+/* Return the highest boot counter recorded for the current incarnation of m, or 0 if there is
+ * none. */
 static uint64_t recorded_boot(struct cluster *c, struct member *m)
 {
 	const struct identity_member *entry = recorded(c, m);
@@ -66,13 +67,14 @@ void admission_check(struct cluster *c, struct member *m, const struct wire_hear
 
 	if (c->identity.state == IDENTITY_EMPTY)
 		return;
-	/* A boot counter names one process: a second one under it started from an old disk. */
+	/* Each start increments the boot counter, so a second process with the same value must have
+	 * started from an old copy of the disk. */
 	if (out.boot > 0 && out.boot == m->head.boot && m->boot_id == m->head.raft_id &&
 	    m->boot == m->head.boot && m->boot_run != m->head.run) {
 		out.run = m->boot_run;
 		older = true;
 	}
-	/* A new process must have what its predecessor certainly stored. */
+	/* After a restart, the peer must still have every entry it is known to have stored. */
 	if (heartbeat != NULL && heartbeat->started && m->proven_id == m->head.raft_id &&
 	    m->checked_run != m->head.run) {
 		out.stored = m->proven;
@@ -101,7 +103,7 @@ void admission_take_outdated(struct cluster *c, struct member *m,
 	lifecycle_reset(c, m, outdated->boot, outdated->stored);
 }
 
-/* --- Being admitted ------------------------------------------------------------------ */
+/* --- Joining a cluster ----------------------------------------------------------------------- */
 
 void admission_take_join(struct cluster *c, struct member *m, const struct wire_join *join)
 {
@@ -126,9 +128,10 @@ void admission_take_join(struct cluster *c, struct member *m, const struct wire_
 	heartbeats_hurry(c);
 }
 
-/* --- Recording ----------------------------------------------------------------------- */
+/* --- Recording peer state -------------------------------------------------------------------- */
 
-/* A place for a new name: one of a name that belongs to the cluster no more. */
+/* Allocate a member entry in the identity. If the table is full, reuse the entry of a node that has
+ * left the Raft configuration. Returns NULL if there is none. */
 static struct identity_member *place_for(struct cluster *c)
 {
 	struct identity *id = &c->identity;
@@ -142,7 +145,7 @@ static struct identity_member *place_for(struct cluster *c)
 	return NULL;
 }
 
-/* True when the identity changed and must be written. */
+/* Record the boot counter of m. Returns true if the identity changed and must be persisted. */
 static bool record_boot(struct cluster *c, struct member *m)
 {
 	struct identity_member *entry = recorded(c, m);
@@ -157,7 +160,7 @@ static bool record_boot(struct cluster *c, struct member *m)
 	if (entry->raft_id == m->head.raft_id && entry->boot >= m->head.boot)
 		return false;
 	if (entry->raft_id != m->head.raft_id && entry->raft_id != 0 && !c->settled)
-		return false; /* until the first commit nobody can have been replaced */
+		return false; /* no member can be replaced before the first commit */
 	entry->raft_id = m->head.raft_id;
 	entry->boot = m->head.boot;
 	return true;
@@ -196,7 +199,7 @@ static void record(struct cluster *c)
 		(void)outbox_add(&c->out, CLUSTER_PERSIST);
 }
 
-/* --- The leader's work --------------------------------------------------------------- */
+/* --- Membership reconciliation on the leader ------------------------------------------------- */
 
 static void change(struct cluster *c, const struct member *m, enum cluster_action_type type,
                    uint64_t raft_id)
@@ -208,7 +211,7 @@ static void change(struct cluster *c, const struct member *m, enum cluster_actio
 	c->next_change_us = c->now_us + CHANGE_INTERVAL_US;
 }
 
-/* Remove the lost incarnation unless too few members would remain to serve. */
+/* Remove the lost incarnation of m, or raise an alarm if that would lose the quorum. */
 static void expel(struct cluster *c, struct member *m, const struct raft_voter *lost)
 {
 	const struct sums left = sums_after(c, c->raft, lost->id, 0);
@@ -233,14 +236,15 @@ static void invite(struct cluster *c, struct member *m)
 
 	if (m->next_offer_us > c->now_us)
 		return;
-	nonmembers_say_roster(c, m); /* without it the invitation is not taken */
+	nonmembers_say_roster(c, m); /* m ignores the invitation until it has the roster */
 	message_begin(c, WIRE_JOIN);
 	wire_put_join(&c->scratch, &join);
 	message_send(c, m);
 	m->next_offer_us = c->now_us + OFFER_INTERVAL_US;
 }
 
-/* Another incarnation under the same name: its disk is lost. NULL: there is none. */
+/* Return the other configuration entry with the same node name, which is the incarnation whose disk
+ * was lost, or NULL if there is none. */
 static const struct raft_voter *twin_of(const struct raft_view *raft, const struct raft_voter *of)
 {
 	for (size_t i = 0; i < raft->n_members; i++) {
@@ -252,8 +256,8 @@ static const struct raft_voter *twin_of(const struct raft_view *raft, const stru
 	return NULL;
 }
 
-/* The new incarnation stands beside the lost one until it votes as that did. So the name is in
- * the configuration all the time, whoever leads. */
+/* Perform the next step in replacing a lost incarnation. It is removed only after the new one has
+ * taken on its role, so the node name stays in the configuration even if the leader changes. */
 static void replace_twin(struct cluster *c, struct member *m, const struct raft_voter *new,
                          const struct raft_voter *lost)
 {
@@ -267,7 +271,7 @@ static void replace_twin(struct cluster *c, struct member *m, const struct raft_
 		change(c, m, CLUSTER_PROMOTE, new->id);
 }
 
-/* Bring m and the configuration together by one step. */
+/* Perform one step toward making the Raft configuration match the current incarnation of m. */
 static void reconcile(struct cluster *c, struct member *m)
 {
 	const struct raft_view *raft = c->raft;
@@ -276,10 +280,11 @@ static void reconcile(struct cluster *c, struct member *m)
 
 	if (twin == NULL)
 		alarm_clear(c, m, ALARM_EXPEL);
-	/* A member's name does not make it one: expected.h. */
+	/* A matching name does not prove that the node is meant for this cluster; see
+	 * expected.h. */
 	if (m->head.identity == IDENTITY_EMPTY && m->meant != MEANT_HERE)
 		return;
-	/* Only what is committed is told: a member stays one. */
+	/* Invite only after the configuration has committed, since joining is irreversible. */
 	if (by_id != NULL && m->head.identity == IDENTITY_EMPTY && raft->config_committed)
 		invite(c, m);
 	if (by_id == NULL && !view_wanted(raft, m)) {
@@ -290,14 +295,15 @@ static void reconcile(struct cluster *c, struct member *m)
 	if (c->next_change_us > c->now_us)
 		return;
 	if (by_id == NULL && m->takes != 0 && m->takes < raft->state_version)
-		return; /* told already: ALARM_VERSION */
+		return; /* already reported by ALARM_VERSION */
 	if (by_id == NULL)
 		change(c, m, CLUSTER_ADMIT, m->head.raft_id);
 	else if (twin != NULL)
 		replace_twin(c, m, by_id, twin);
 }
 
-/* This leader came back empty itself, and was elected before its lost incarnation was removed. */
+/* Remove the leader's own lost incarnation. One exists if this node restarted with an empty disk
+ * and was elected before its replacement was complete. */
 static void retire_own(struct cluster *c, struct member *self)
 {
 	const struct raft_voter *new = config_by_id(c->raft, c->raft->self_id);
@@ -307,7 +313,8 @@ static void retire_own(struct cluster *c, struct member *self)
 		replace_twin(c, self, new, lost);
 }
 
-/* Who leads no more neither removes anybody nor knows whether somebody else could. */
+/* Clear ALARM_EXPEL on a non-leader. Only the leader removes members, and only it can determine
+ * whether a removal is possible. */
 static void leave_to_the_leader(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++)

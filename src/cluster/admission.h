@@ -1,9 +1,11 @@
-/* Identity after founding: newcomers, lost disks, and disks that went back in time.
+/* Admission of members after bootstrap: new nodes, lost disks and rolled-back disks.
  *
- * A member with an empty disk comes as a new incarnation: the leader removes the lost one and
- * admits the new one as a learner. A member whose disk is older than what it told before
- * (a restored backup, a lost write) has forgotten votes or entries that others counted: who
- * remembers more tells it so with the evidence, and it starts over as a new incarnation. */
+ * A member that restarts with an empty disk is a new incarnation. The leader admits it as a learner
+ * and removes the lost incarnation.
+ *
+ * A member whose disk is older than what it previously reported (after a restored backup or a lost
+ * write) has forgotten votes or log entries that other nodes rely on. A peer that detects this
+ * sends it the evidence, and the member restarts as a new incarnation. */
 #ifndef CLUSTER_ADMISSION_H
 #define CLUSTER_ADMISSION_H
 
@@ -13,14 +15,23 @@ struct wire_heartbeat;
 struct wire_join;
 struct wire_outdated;
 
-/* Compare what m says about its disk with what it told before. heartbeat: NULL unless it is one. */
+/* Detect a rolled-back disk by comparing the boot counter and stored log index of peer m with its
+ * earlier reports. On rollback, mark m as untrusted, send it the evidence and raise an alarm.
+ * heartbeat is NULL if the message being processed is not a heartbeat. */
 void admission_check(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
 
+/* Handle an invitation from leader m to join its cluster. If this node has no cluster identity and
+ * is the invited incarnation, persist the identity and start Raft. Raises an alarm instead if this
+ * node's election timeouts exceed the cluster's limit. */
 void admission_take_join(struct cluster *c, struct member *m, const struct wire_join *join);
+
+/* Handle a report from peer m that this node's disk was rolled back. If the evidence matches local
+ * state, discard the Raft data and restart as a new incarnation. */
 void admission_take_outdated(struct cluster *c, struct member *m,
                              const struct wire_outdated *outdated);
 
-/* Record boot counters and stored entries; as leader expel, admit and invite. */
+/* Record the peers' boot counters and stored log indexes for rollback detection. On the leader,
+ * also admit and invite new incarnations and remove lost ones. Called once per cluster_step(). */
 void admission_advance(struct cluster *c);
 
 #endif

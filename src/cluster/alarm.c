@@ -33,7 +33,7 @@ static void emit(struct cluster *c, const struct member *m, enum alarm alarm, bo
 	action->alarm = alarm;
 	action->up = up;
 	action->peer =
-	    outbox_text(&c->out, m->name); /* a non-member may be forgotten in this step */
+	    outbox_text(&c->out, m->name); /* copied because a non-member may be dropped in this step */
 	action->text = outbox_text(&c->out, text);
 }
 

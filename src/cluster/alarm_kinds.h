@@ -1,65 +1,64 @@
-/* Every alarm that a node can raise: the only list of them. */
+/* The single list of all alarms that a node can raise. */
 #ifndef CLUSTER_ALARM_KINDS_H
 #define CLUSTER_ALARM_KINDS_H
 
-/* name, its label in the metrics, the first words of its text */
+/* Alarm table: X(enum suffix, metric label, title that starts the alarm message). */
 #define ALARM_MAP(X)                                                       \
-	/* Of a member: it belongs to another cluster, which has a past    \
-	 * in common with ours. */                                         \
+	/* A peer is in another cluster that shares our history. */                                         \
 	X(FOREIGN, "foreign_cluster", "split brain: foreign cluster id")   \
-	/* The same, without: it only has a name that is used here. */     \
+	/* A node of an unrelated cluster has a name used in ours. */     \
 	X(UNRELATED, "unrelated_cluster", "name used by another cluster")  \
-	/* It expects other members at founding. */                        \
+	/* A peer has a different list of bootstrap members. */                        \
 	X(EXPECTED, "expected_members", "different expected members")      \
-	/* It sent what cannot be decoded. */                              \
+	/* A peer sent a message that cannot be decoded. */                              \
 	X(MALFORMED, "malformed_message", "malformed message")             \
-	/* Its longest promise does not fit this cluster's. */             \
+	/* The maximum lease promise exceeds the cluster's limit. */             \
 	X(PROMISE, "promise_bound", "promise bound does not fit")          \
-	/* It, or we, cannot take the other one's state. */                \
+	/* A node does not support the cluster's state version. */                \
 	X(VERSION, "state_version", "state version too new")               \
-	/* Its lost incarnation cannot be removed. */                      \
+	/* Removing a lost incarnation would lose the quorum. */                      \
 	X(EXPEL, "lost_incarnation", "lost incarnation cannot be removed") \
-	/* Its disk is older than what it told before. */                  \
+	/* A peer's disk is older than it previously reported. */                  \
 	X(ROLLED_BACK, "rolled_back_disk", "rolled-back disk")             \
-	/* Link and consensus disagree about it. */                        \
+	/* Link heartbeats and Raft disagree about a peer. */                        \
 	X(DETECTORS, "detectors_disagree", "detectors disagree")           \
-	/* Another one and it are up, and do not hear each other. */       \
+	/* Two running members cannot reach each other. */       \
 	X(LINK_CUT, "link_cut", "network cut between two members")         \
-	/* It was taken for dead, on evidence, and lives. */               \
+	/* A peer that was declared dead is still running. */               \
 	X(LIVES, "taken_for_dead", "taken for dead")                       \
-	/* Its disk takes no entries: see stalled_disk.h. */               \
+	/* A member cannot persist entries; see stalled_disk.h. */               \
 	X(NOT_STORING, "member_not_storing", "member stores nothing")      \
-	/* Its wall clock is not the others': see clocks.h. */             \
+	/* A member's wall clock is skewed; see clocks.h. */             \
 	X(CLOCK, "wall_clock", "wall clock")                               \
-	/* Full packets to it vanish on the way, small ones do not. */     \
+	/* Full-size packets to a peer are lost; small ones arrive. */     \
 	X(LARGE_LOST, "large_packets_lost", "large packets lost")          \
-	/* Its cookie, or this node's, is not the others': refused.h */    \
+	/* The Erlang cookies of two nodes differ; see refused.h. */    \
 	X(COOKIE, "wrong_cookie", "wrong cookie")                          \
-	/* A live node, linked to the others, has this one's name. */      \
+	/* Another node linked to the peers has this node's name. */      \
 	X(NAME, "duplicate_name", "duplicate node name")                   \
-	/* Of this node: too many disks are lost for a majority. */        \
+	/* Too many voters have lost their disks to form a quorum. */        \
 	X(DISKS, "majority_of_disks_lost", "majority of disks lost")       \
-	/* Its cluster was recovered, and is not whole again. */           \
+	/* A recovered cluster still has too few voters. */           \
 	X(REGROWING, "not_whole_again", "recovered, and not whole again")  \
-	/* It led, and the others' disks are faster. */                    \
+	/* This node was leader with a slower disk than its peers. */                    \
 	X(SLOW_DISK, "slow_disk", "slow disk")                             \
-	/* Its cluster survives no failure. */                             \
+	/* The cluster has two voters and tolerates no failure. */                             \
 	X(TWO_VOTERS, "two_voters", "two voters")                          \
-	/* It, or a majority, has no disk space in reserve. */             \
+	/* This node, or a majority, has no reserve disk space. */             \
 	X(DISK_FULL, "disk_full", "disk full")                             \
-	/* Its data directory was deleted or moved under it. */            \
+	/* The data directory was deleted or moved while in use. */            \
 	X(DATA_GONE, "data_directory_gone", "data directory gone")         \
-	/* An MCP server of others cannot be started here. */              \
+	/* An upstream MCP server cannot be started on this node. */              \
 	X(UPSTREAM, "mcp_server_fails", "MCP server fails")                \
-	/* What is written there does not come back. */                    \
+	/* Writes to the data directory do not complete. */                    \
 	X(DISK_HANGS, "disk_hangs", "disk hangs")                          \
-	/* Its HTTP closes connections: all places are taken. */           \
+	/* The HTTP server is at its connection limit. */           \
 	X(HTTP_FULL, "http_full", "HTTP is full")                          \
-	/* Its HTTP thread has stopped processing events. */               \
+	/* The HTTP thread has stopped processing events. */               \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")             \
-	/* The members' states differ. */                                  \
+	/* The members' replicated states have diverged. */                                  \
 	X(DIFFER, "members_differ", "members differ")                      \
-	/* Its state is not what it was. */                                \
+	/* This node's in-memory state is corrupted. */                                \
 	X(MEMORY, "memory_changed", "memory changed by itself")
 
 enum alarm {
@@ -69,7 +68,12 @@ enum alarm {
 	    ALARMS
 };
 
+/* Return the alarm's identifier for metrics and status JSON, such as "disk_full". The string is
+ * static. */
 const char *alarm_word(enum alarm alarm);
+
+/* Return the human-readable title that starts the alarm's message, such as "disk full". The string
+ * is static. */
 const char *alarm_subject(enum alarm alarm);
 
 #endif

@@ -17,7 +17,8 @@ static uint32_t promise_max_ms(const struct cluster *c)
 	return (uint32_t)((c->config.promise_max_us + 999) / 1000);
 }
 
-/* A cluster that this node may not remember is not founded again. */
+/* Return true if this node may take part in a bootstrap. A node that lost its disk must not,
+ * because its cluster may still exist. */
 static bool may_found(const struct cluster *c)
 {
 	return c->identity.state == IDENTITY_EMPTY && c->config.join == JOIN_NO &&
@@ -33,7 +34,7 @@ static bool is_expected(const struct cluster *c, const char *name)
 	return false;
 }
 
-/* --- Hello: do we expect the same names? --------------------------------------------- */
+/* --- Hello: comparing configurations --------------------------------------------------------- */
 
 static void say_hello(struct cluster *c, struct member *m)
 {
@@ -50,7 +51,8 @@ static void say_hello(struct cluster *c, struct member *m)
 	m->next_hello_us = c->now_us + HELLO_INTERVAL_US;
 }
 
-/* A name that only one of the two lists has, and who has it; NULL: the lists agree. */
+/* Return a name that is in only one of the two lists of expected members, or NULL if the lists
+ * match. *ours is set to true if the name is in this node's list. */
 static const char *difference(const struct cluster *c, const struct wire_hello *hello, bool *ours)
 {
 	for (size_t i = 0; i < hello->n; i++) {
@@ -72,7 +74,8 @@ static const char *difference(const struct cluster *c, const struct wire_hello *
 	return NULL;
 }
 
-/* Who takes less than the state of the cluster is not let in, and both sides say so. */
+/* Raise or clear ALARM_VERSION. A node that does not support the cluster's state version is not
+ * admitted, and both sides raise the alarm. */
 static void compare_versions(struct cluster *c, struct member *m, uint32_t state)
 {
 	const uint32_t ours = c->raft->state_version;
@@ -105,7 +108,7 @@ void founding_take_hello(struct cluster *c, struct member *m, const struct wire_
 	m->regrowing = hello->regrowing;
 	compare_versions(c, m, hello->state);
 	if (m->head.identity != IDENTITY_EMPTY)
-		return; /* its roster says who is there */
+		return; /* an existing member lists the cluster's nodes in its roster */
 	if (c->identity.state != IDENTITY_EMPTY)
 		expected_take_hello(c, m, hello);
 	else if (name == NULL)
@@ -117,13 +120,13 @@ void founding_take_hello(struct cluster *c, struct member *m, const struct wire_
 		            name, ours ? c->config.self : m->name);
 }
 
-/* --- The record ---------------------------------------------------------------------- */
+/* --- Bootstrap record ------------------------------------------------------------------------ */
 
 static void bootstrap(struct cluster *c)
 {
 	(void)outbox_add(&c->out, CLUSTER_PERSIST);
 	(void)outbox_add(&c->out, CLUSTER_BOOTSTRAP);
-	/* The next heartbeat is the acknowledgement. */
+	/* The next heartbeat acknowledges the record. */
 	heartbeats_hurry(c);
 }
 
@@ -160,7 +163,8 @@ static bool is_among(const char *name, const char names[][NODE_NAME_MAX], size_t
 	return false;
 }
 
-/* With these of the expected members, which are all of them unless an operator ordered it. */
+/* Create the bootstrap record for the named members and bootstrap from it. These are all the
+ * expected members, unless an operator chose a subset. */
 static void propose(struct cluster *c, const char names[][NODE_NAME_MAX], size_t n)
 {
 	struct identity *id = &c->identity;
@@ -184,8 +188,9 @@ static void propose(struct cluster *c, const char names[][NODE_NAME_MAX], size_t
 	bootstrap(c);
 }
 
-/* The record names this very incarnation, and none came after it: it was never seen as more
- * than empty. Else its disk went back in time, and it has forgotten its votes. */
+/* Return true if the bootstrap record lists the current incarnation of m, and m has never been
+ * replaced or seen with a cluster identity. If it has, its disk was rolled back and it has
+ * forgotten its votes. */
 static bool is_listed(const struct cluster *c, const struct member *m)
 {
 	for (size_t i = 0; i < c->identity.n_members; i++) {
@@ -198,7 +203,7 @@ static bool is_listed(const struct cluster *c, const struct member *m)
 	return false;
 }
 
-/* Its vote still counts in the newest configuration. */
+/* Return true if m is a voter in the latest configuration, or Raft has not started yet. */
 static bool is_voter(const struct cluster *c, const struct member *m)
 {
 	const struct raft_voter *voter = config_by_id(c->raft, m->head.raft_id);
@@ -206,9 +211,9 @@ static bool is_voter(const struct cluster *c, const struct member *m)
 	return !c->raft->started || (voter != NULL && voter->voter);
 }
 
-/* The founding is not over for a listed member that is still empty. It has never voted, so that
- * the same first entry makes it what it would be had it slept since. A leader invites it; but
- * without the listed there may be no majority for any leader. */
+/* Return true if m is listed in the bootstrap record but is still empty. It has never voted, so
+ * giving it the first entry late is equivalent to it having been offline since bootstrap. A leader
+ * would invite it, but its vote may be needed to elect one. */
 static bool awaits_record(const struct cluster *c, const struct member *m)
 {
 	return m->linked && m->heard && !m->untrusted && m->head.identity == IDENTITY_EMPTY &&
@@ -225,7 +230,7 @@ static void offer(struct cluster *c, struct member *m)
 
 	for (size_t i = 0; i < id->n_members; i++) {
 		if (id->members[i].founder_id == 0)
-			continue; /* joined later */
+			continue; /* joined after bootstrap */
 		memcpy(found.members[found.n].name, id->members[i].name, NODE_NAME_MAX);
 		found.members[found.n].raft_id = id->members[i].founder_id;
 		found.n++;
@@ -236,13 +241,15 @@ static void offer(struct cluster *c, struct member *m)
 	m->next_offer_us = c->now_us + OFFER_INTERVAL_US;
 }
 
-/* So many can found without the others: more than half, so that those cannot, too. */
+/* Return the minimum number of members for a bootstrap. It is more than half of the expected
+ * members, so that the rest cannot form a second cluster. */
 static size_t founders_needed(const struct cluster *c)
 {
 	return quorum_needed(c->config.quorum_size, c->config.n_expected);
 }
 
-/* Expected names, each once, enough of them, and this incarnation under our own. */
+/* Return true if the record lists a quorum of distinct expected members, including this node's
+ * current incarnation. */
 static bool record_is_ours(const struct cluster *c, const struct wire_found *found)
 {
 	bool named = false;
@@ -289,7 +296,7 @@ void founding_take_record(struct cluster *c, struct member *m, const struct wire
 	bootstrap(c);
 }
 
-/* --- By an operator's command -------------------------------------------------------- */
+/* --- Manual bootstrap ------------------------------------------------------------------------ */
 
 static enum status refuse(char text[ORDER_TEXT_MAX], enum status st, const char *fmt, ...)
     PRINTF(3, 4);
@@ -304,7 +311,7 @@ static enum status refuse(char text[ORDER_TEXT_MAX], enum status st, const char 
 	return st;
 }
 
-/* What stands against founding with these; ST_OK: nothing. */
+/* Check that the named members can bootstrap a cluster. On error, text receives the reason. */
 static enum status check_founders(const struct cluster *c, const char names[][NODE_NAME_MAX],
                                   size_t n, char text[ORDER_TEXT_MAX])
 {
@@ -364,14 +371,14 @@ enum status founding_order(struct cluster *c, const char names[][NODE_NAME_MAX],
 	    n == 2 ? ". WARNING: two voters: both are needed, no failure is survived" : "");
 }
 
-/* --- Advancing ----------------------------------------------------------------------- */
+/* --- Periodic work --------------------------------------------------------------------------- */
 
 static void greet(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];
 
-		/* Two members of one cluster have nothing left to compare. */
+		/* Hello messages are unnecessary once both nodes have a cluster identity. */
 		if (m->linked && m->next_hello_us <= c->now_us &&
 		    (c->identity.state == IDENTITY_EMPTY || !m->known ||
 		     m->head.identity == IDENTITY_EMPTY))
@@ -382,7 +389,7 @@ static void greet(struct cluster *c)
 void founding_advance(struct cluster *c)
 {
 	greet(c);
-	/* The bootstrap entry is the first one: a second one committed says that it took. */
+	/* The bootstrap entry has index 1, so any later commit proves that bootstrap succeeded. */
 	c->settled |= c->raft->started && c->raft->commit > 1;
 	if (may_found(c) && is_lowest(c) && all_present(c))
 		propose(c, (const char(*)[NODE_NAME_MAX])c->config.expected, c->config.n_expected);

@@ -1,13 +1,17 @@
-/* Founding: how empty members become one cluster, once.
+/* Bootstrap: the one-time formation of a cluster from empty nodes.
  *
- * Every expected member must be present, empty, and expect the same names. Then the lowest
- * name writes one founding record - a random cluster id, each member's incarnation, the bound
- * of all promises - persists it, and offers it. Who finds itself in it, empty and under its
- * present incarnation, persists it too and bootstraps the identical first log entry. Whoever
- * holds the record offers it again until the first commit, and nobody serves before; later,
- * whenever nobody leads, because without those who missed it there may be no majority for any
- * leader. A record is never changed and never proposed twice under one id, so two halves
- * cannot found apart: doc/decisions/0002-founding-and-identity.md. */
+ * Every expected member must be reachable, empty and configured with the same member list. The node
+ * with the lowest name then creates the bootstrap record (a random cluster ID, each member's
+ * incarnation and the maximum promise duration), persists it and sends it to the others. An empty
+ * node that finds its current incarnation in the record also persists it and writes the identical
+ * first log entry.
+ *
+ * Every node that holds the record resends it until the first commit, and no node serves clients
+ * before then. It is also resent whenever there is no leader, because the nodes that missed it may
+ * be needed to elect one.
+ *
+ * A record is never modified or proposed twice under one ID, so the two sides of a partition cannot
+ * bootstrap separately. See doc/decisions/0002-founding-and-identity.md. */
 #ifndef CLUSTER_BOOTSTRAP_H
 #define CLUSTER_BOOTSTRAP_H
 
@@ -21,14 +25,24 @@ struct member;
 struct wire_found;
 struct wire_hello;
 
+/* Handle a hello message from peer m: record its settings, and raise or clear the alarms for a
+ * mismatched list of expected members or an unsupported state version. */
 void founding_take_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
+
+/* Handle a bootstrap record from peer m. If this node is eligible to bootstrap and the record lists
+ * its current incarnation, persist the record and bootstrap Raft. Raises an alarm instead if this
+ * node's election timeouts exceed the limit in the record. */
 void founding_take_record(struct cluster *c, struct member *m, const struct wire_found *found);
 
-/* An operator's command: found with these of the expected members. text: the answer. */
+/* Bootstrap a cluster from the n named members at an operator's request. They must include this
+ * node, be reachable and empty, and form a quorum of the expected members; otherwise an error is
+ * returned. In either case, text receives the message for the operator. */
 CHECKED enum status founding_order(struct cluster *c, const char names[][NODE_NAME_MAX], size_t n,
                                    char text[ORDER_TEXT_MAX]);
 
-/* Say hello while somebody is empty, propose when all are present, offer the record. */
+/* Drive cluster bootstrap: exchange hello messages while either end of a link has no cluster
+ * identity, create the bootstrap record once all expected members are ready, and send it to those
+ * that lack it. Called once per cluster_step(). */
 void founding_advance(struct cluster *c);
 
 #endif

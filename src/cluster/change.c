@@ -23,13 +23,14 @@ static void emit(struct cluster *c, enum cluster_action_type type, const struct 
 	c->next_change_us = c->now_us + CHANGE_INTERVAL_US;
 }
 
-/* This leader is the one to go, and goes when somebody could follow it at once: who has to catch up
- * first would not win before the others ask for votes again, and nobody is served meanwhile. */
+/* Transfer leadership because the plan removes or demotes this leader. The transfer waits for an
+ * up-to-date voter: one that had to catch up first would not win before the others started an
+ * election, and the cluster would be unavailable meanwhile. */
 static void give_way(struct cluster *c)
 {
 	const struct member *to = sums_member(c, c->raft->plan.subject);
 
-	/* Who replaces it is as good as any other; else the best placed. */
+	/* Use this node's replacement if it qualifies, otherwise the best-connected voter. */
 	if (to == NULL || c->raft->plan.kind != PLAN_REPLACE || !view_in_sight(c, to) ||
 	    !view_is_voter(c, c->raft, to) || !detectors_keeps_up(c, to) ||
 	    detectors_reach(c, c->raft, to) < view_needed(c, c->raft))
@@ -70,7 +71,7 @@ static void begin_plan(struct cluster *c, const struct raft_plan *plan, const ch
 	c->next_change_us = c->now_us + CHANGE_INTERVAL_US;
 }
 
-/* --- Petitions ----------------------------------------------------------------------- */
+/* --- Join requests --------------------------------------------------------------------------- */
 
 void change_take_petition(struct cluster *c, struct member *m, const struct wire_petition *petition)
 {
@@ -79,7 +80,7 @@ void change_take_petition(struct cluster *c, struct member *m, const struct wire
 		m->petition = petition->voter ? JOIN_VOTER : JOIN_STANDBY;
 }
 
-/* True when a plan has begun. */
+/* Start a membership plan for the first valid join request. Returns true if one was started. */
 static bool grant_petition(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -92,7 +93,7 @@ static bool grant_petition(struct cluster *c)
 			continue;
 		if (m->petition == JOIN_VOTER)
 			order.kind = PLAN_JOIN;
-		m->petition = JOIN_NO; /* it asks again */
+		m->petition = JOIN_NO; /* the node repeats its request */
 		memcpy(order.subject, m->name, sizeof order.subject);
 		cluster_judge(c, c->raft, c->now_us, &order, &verdict);
 		if (verdict.st != ST_OK)
@@ -104,7 +105,7 @@ static bool grant_petition(struct cluster *c)
 	return false;
 }
 
-/* --- Advancing ----------------------------------------------------------------------- */
+/* --- Periodic work --------------------------------------------------------------------------- */
 
 static void flag_two(struct cluster *c)
 {
@@ -120,8 +121,9 @@ static void flag_two(struct cluster *c)
 		alarm_clear(c, cluster_self(c), ALARM_TWO_VOTERS);
 }
 
-/* A cluster with few of its voters left serves with what it has, and says so, until it has had as
- * many as ERLMCP_QUORUM_SIZE asks for. From then on the setting counts, as everywhere. */
+/* Raise ALARM_REGROWING while a recovered cluster has fewer voters than ERLMCP_QUORUM_SIZE and
+ * serves with a simple majority of them. Once it reaches that size, the setting is enforced
+ * again. */
 static void flag_regrowing(struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;

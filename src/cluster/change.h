@@ -1,5 +1,5 @@
-/* The leader's work on the members: the plan under way, petitions, standbys that take over, and
- * the flag of a cluster of two. One change at a time. */
+/* Membership changes on the leader: executing the active plan, granting join requests and promoting
+ * standbys. Only one change runs at a time. Also raises the alarms for too few voters. */
 #ifndef CLUSTER_CHANGE_H
 #define CLUSTER_CHANGE_H
 
@@ -7,10 +7,14 @@ struct cluster;
 struct member;
 struct wire_petition;
 
+/* Record a request from node m to join as a voter or standby, for change_advance() to process. The
+ * request is ignored if m already has a cluster identity. */
 void change_take_petition(struct cluster *c, struct member *m,
                           const struct wire_petition *petition);
 
-/* Take the next step of the plan, or begin one; raise or clear "two voters". */
+/* Update the alarms for too few voters. On the leader, also execute the next step of the active
+ * membership plan, or start a plan for a join request or standby promotion. Called once per
+ * cluster_step(). */
 void change_advance(struct cluster *c);
 
 #endif

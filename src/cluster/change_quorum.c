@@ -35,7 +35,7 @@ bool sums_is_up(const struct cluster *c, const struct raft_view *raft, uint64_t 
 	return m != NULL && (is_self(c, m) || (view_in_sight(c, m) && !m->untrusted));
 }
 
-/* Who stores nothing commits nothing, not even the change itself. */
+/* A voter that cannot write its log does not count, since it cannot help commit the change. */
 static bool counts(const struct cluster *c, const struct raft_view *raft, uint64_t raft_id)
 {
 	return sums_is_up(c, raft, raft_id) &&

@@ -1,6 +1,7 @@
-/* What an operator orders about the members: may it be done, and what would it mean?
+/* Validation of operator commands that change the membership or transfer leadership.
  *
- * Every refusal says what is wrong and shows the arithmetic. Nothing is changed here. */
+ * The result describes the command's effect or the reason for rejecting it, with the quorum
+ * calculation. No cluster state is modified. */
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -18,15 +19,15 @@ struct judging {
 	const struct cluster *c;
 	const struct raft_view *raft;
 	const struct order *order;
-	const struct raft_voter *subject; /* in the configuration; NULL: not there */
+	const struct raft_voter *subject; /* Raft configuration entry, or NULL if absent */
 	const struct raft_voter *other;
-	const struct member *node; /* the subject in the table; NULL: unknown */
+	const struct member *node; /* subject's member table entry, or NULL if unknown */
 	struct order_verdict *ret;
 };
 
 static void say(struct judging *j, const char *fmt, ...) PRINTF(2, 3);
 
-/* Add to the answer. */
+/* Append formatted text to the result message. */
 static void say(struct judging *j, const char *fmt, ...)
 {
 	const size_t len = strlen(j->ret->text);
@@ -39,7 +40,8 @@ static void say(struct judging *j, const char *fmt, ...)
 
 static bool refuse(struct judging *j, enum status st, const char *fmt, ...) PRINTF(3, 4);
 
-/* Always false, so that a rule can return it. */
+/* Set the result's status and message. Always returns false, so that a check can return its
+ * value. */
 static bool refuse(struct judging *j, enum status st, const char *fmt, ...)
 {
 	va_list args;
@@ -51,7 +53,7 @@ static bool refuse(struct judging *j, enum status st, const char *fmt, ...)
 	return false;
 }
 
-/* --- The arithmetic ------------------------------------------------------------------ */
+/* --- Quorum checks --------------------------------------------------------------------------- */
 
 static void say_now(struct judging *j)
 {
@@ -65,7 +67,8 @@ static void say_now(struct judging *j)
 	}
 }
 
-/* Show what it would be afterwards, and refuse when that is too few. */
+/* Append the voter counts after the change to the message, prefixed with label. If they do not form
+ * a quorum, reject the command and return false. */
 static bool enough(struct judging *j, const char *after, uint64_t less, uint64_t more)
 {
 	const struct sums s = sums_after(j->c, j->raft, less, more);
@@ -84,7 +87,7 @@ static bool enough(struct judging *j, const char *after, uint64_t less, uint64_t
 	return false;
 }
 
-/* What the number of voters means, once the change is done. */
+/* Finish the message, adding a warning if the resulting number of voters is one or even. */
 static void warn(struct judging *j, unsigned voters)
 {
 	size_t len = strlen(j->ret->text);
@@ -100,14 +103,14 @@ static void warn(struct judging *j, unsigned voters)
 		say(j, ". Note: %u voters survive no more failures than %u", voters, voters - 1);
 }
 
-/* --- Who can be admitted ------------------------------------------------------------- */
+/* --- Admission checks ------------------------------------------------------------------------ */
 
 static bool is_present(struct judging *j)
 {
 	const struct member *m = j->node;
 	const char *name = j->order->subject;
 
-	/* Its link is being made anew, and what is known of it may be of the process before. */
+	/* The node is reconnecting, so the recorded state may describe its previous process. */
 	if (m != NULL && m->heard && (!m->linked || m->arrived_us < m->linked_us))
 		return refuse(j, ST_AGAIN, "%.100s is being connected: try again", name);
 	if (m == NULL || (!m->linked && !m->foreign))
@@ -127,7 +130,8 @@ static bool is_present(struct judging *j)
 	return true;
 }
 
-/* A node that is no member yet: empty, and with timeouts that fit. */
+/* Check that a non-member can be admitted: it must be reachable, empty and compatible with this
+ * cluster's timeouts and state version. */
 static bool is_newcomer(struct judging *j)
 {
 	const struct member *m = j->node;
@@ -179,7 +183,7 @@ static bool is_member(struct judging *j)
 	              j->order->subject);
 }
 
-/* --- One rule for each order: true when it may be done -------------------------------- */
+/* --- Validators by plan kind: each returns true if the change is allowed --------------------- */
 
 static bool judge_promote(struct judging *j)
 {
@@ -287,7 +291,7 @@ static bool (*const rules[PLAN_KINDS])(struct judging *j) = {
     [PLAN_LEAVE] = judge_leave,     [PLAN_TAKEOVER] = judge_nothing,
 };
 
-/* --- What holds for every order ------------------------------------------------------ */
+/* --- Checks common to all commands ----------------------------------------------------------- */
 
 static bool may_lead(struct judging *j, int64_t now_us)
 {
@@ -304,7 +308,7 @@ static bool may_lead(struct judging *j, int64_t now_us)
 		              "sight, %u needed",
 		              j->c->config.self, view_reachable(j->c, raft), raft->n_voters,
 		              view_needed(j->c, raft));
-	/* With a majority in sight it is about to be confirmed, or somebody else. */
+	/* A quorum is reachable, so either this leader or a new one will be confirmed shortly. */
 	if (lease_end_us(j->c, raft) <= now_us || !raft->term_committed || raft->transferring)
 		return refuse(j, ST_AGAIN, "leadership is changing: try again");
 	return true;

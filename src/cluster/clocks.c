@@ -11,7 +11,7 @@ static int64_t size_of(int64_t v)
 	return v < 0 ? -v : v;
 }
 
-/* Our own clock moved against the one that nobody sets. */
+/* Detect a jump of the local wall clock relative to the monotonic clock. */
 static void watch_own(struct cluster *c)
 {
 	const int64_t offset_us = c->wall_us - c->now_us;
@@ -35,7 +35,8 @@ struct clock_offset clocks_ahead(const struct cluster *c, const struct member *m
 	return clock;
 }
 
-/* By how much a member's wall clock is ahead of ours; false: not known well enough. */
+/* Store in *ret how far the wall clock of m is ahead of ours, in microseconds. Returns false if the
+ * measurement is missing or too imprecise. */
 static bool ahead_of_us(const struct cluster *c, const struct member *m, int64_t *ret)
 {
 	const struct clock_offset ahead = clocks_ahead(c, m, c->now_us);
@@ -52,8 +53,8 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* What most clocks say. False: half of them say something else, and nobody can tell who is right.
- */
+/* Store the median wall clock offset in *ret. Returns false if the clocks are evenly split, so that
+ * there is no majority to compare against. */
 static bool median(const struct cluster *c, int64_t *ret)
 {
 	int64_t all[MEMBERS_MAX];
@@ -66,7 +67,8 @@ static bool median(const struct cluster *c, int64_t *ret)
 	return all[n / 2] - *ret <= CLOCK_APART_US;
 }
 
-/* Who was named before stays named. */
+/* With evenly split clocks, raise alarms for the members that differ from this node. If a clock
+ * alarm is already active, leave the alarms unchanged. */
 static void judge_halves(struct cluster *c)
 {
 	int64_t ahead_us;
@@ -100,7 +102,7 @@ static void judge(struct cluster *c, struct member *m, int64_t others_us)
 	int64_t ahead_us;
 
 	if (!ahead_of_us(c, m, &ahead_us))
-		return; /* as it was */
+		return; /* leave the alarm unchanged */
 	ahead_us -= others_us;
 	if (size_of(ahead_us) > CLOCK_APART_US)
 		alarm_raise(

@@ -1,10 +1,10 @@
-/* Members whose wall clocks differ.
+/* Detection of wall clock skew between members.
  *
- * No rule of the cluster rests on a wall clock. But logs, certificates and people do, and a clock
- * that is wrong is often the first sign of a host that is. So heartbeats carry the sender's, every
- * node compares them, and names whose is not that of the others: by the median, so that a majority
- * is right; of two, the one that is ahead. A node alone names itself for a while when its clock
- * jumps. */
+ * Cluster correctness does not depend on wall clocks, but logs, certificates and operators do, and
+ * a wrong clock is often the first sign of a faulty host. Heartbeats therefore carry the sender's
+ * wall clock, and each node raises an alarm for members that deviate from the median. If the clocks
+ * are evenly split, it reports those that differ from its own. A node also raises a temporary alarm
+ * when its own clock jumps, which works even without peers. */
 #ifndef CLUSTER_CLOCKS_H
 #define CLUSTER_CLOCKS_H
 
@@ -14,10 +14,12 @@
 
 struct member;
 
-/* Compare; raise or clear the alarms. */
+/* Compare the members' wall clocks and raise or clear ALARM_CLOCK for each. Called once per
+ * cluster_step(). */
 void clocks_advance(struct cluster *c);
 
-/* By how much a member's wall clock is ahead of this node's. */
+/* Return how far the wall clock of member m is ahead of this node's, in microseconds. The result
+ * has error_us == -1 if m is unreachable or the offset has not been measured. */
 struct clock_offset clocks_ahead(const struct cluster *c, const struct member *m, int64_t now_us);
 
 #endif

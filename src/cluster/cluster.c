@@ -1,5 +1,5 @@
-/* The module's entry point: checks the configuration, takes each event to the files that learn
- * from it, and lets them act in one fixed order. Decisions are elsewhere. */
+/* Entry points of the cluster state machine. This file validates the configuration, dispatches
+ * events and advances the submodules in a fixed order. The submodules make the decisions. */
 #include "cluster/cluster.h"
 
 #include <assert.h>
@@ -29,7 +29,7 @@
 #include "cluster/view.h"
 #include "cluster/wire.h"
 
-/* --- Making and freeing -------------------------------------------------------------- */
+/* --- Creation and destruction ---------------------------------------------------------------- */
 
 static bool names_are_sound(const struct cluster_config *config)
 {
@@ -47,7 +47,7 @@ static bool names_are_sound(const struct cluster_config *config)
 	return self;
 }
 
-/* The rule that the configuration breaks; NULL: none. */
+/* Validate the configuration and identity. Returns an error message, or NULL if they are valid. */
 static const char *broken_rule(const struct cluster_config *config, const struct identity *id)
 {
 	if (config->n_expected == 0 || config->n_expected > MEMBERS_MAX)
@@ -102,7 +102,8 @@ enum status cluster_new(const struct cluster_config *config, const struct identi
 	if (c == NULL)
 		goto err_fault;
 	buf_init(&c->scratch, CLUSTER_MESSAGE_MAX);
-	(void)buf_extend(&c->scratch, CLUSTER_MESSAGE_MAX); /* steps allocate nothing */
+	/* preallocate so that steps never allocate */
+	(void)buf_extend(&c->scratch, CLUSTER_MESSAGE_MAX);
 	if (buf_status(&c->scratch) != ST_OK)
 		goto err_cluster;
 	c->config = *config;
@@ -134,7 +135,7 @@ void cluster_free(struct cluster *c)
 	free(c);
 }
 
-/* --- Messages ------------------------------------------------------------------------ */
+/* --- Messages -------------------------------------------------------------------------------- */
 
 static void clear_foreign(struct cluster *c, struct member *m)
 {
@@ -167,10 +168,11 @@ static void tell_foreign(struct cluster *c, struct member *m)
 		    "this node shall join that cluster, start it with an empty data directory",
 		    m->name, theirs, ours);
 	else
-		clear_foreign(c, m); /* nobody here names it */
+		clear_foreign(c, m); /* neither a member nor a seed node */
 }
 
-/* False when m must not be listened to. */
+/* Record the header of a message from m. Returns false if m belongs to another cluster, in which
+ * case the message must be ignored. */
 static bool take_head(struct cluster *c, struct member *m, const struct wire_head *head)
 {
 	bool foreign = head->cluster_id != 0 && c->identity.cluster_id != 0 &&
@@ -184,7 +186,7 @@ static bool take_head(struct cluster *c, struct member *m, const struct wire_hea
 	m->head = *head;
 	m->foreign = foreign;
 	if (c->identity.state != IDENTITY_EMPTY && head->identity != IDENTITY_EMPTY)
-		alarm_clear(c, m, ALARM_EXPECTED); /* neither waits for anybody */
+		alarm_clear(c, m, ALARM_EXPECTED); /* both nodes are past bootstrap */
 	if (foreign) {
 		tell_foreign(c, m);
 		return false;
@@ -200,7 +202,7 @@ static enum status take_heartbeat(struct cluster *c, struct member *m, struct cu
 
 	if (st != ST_OK)
 		return st;
-	/* Nobody can echo what we have not sent yet. */
+	/* An echoed timestamp cannot be in the future. */
 	if (heartbeat.echo_us > c->now_us)
 		return ST_MALFORMED;
 	death_take_heartbeat(c, m, &heartbeat);
@@ -290,9 +292,10 @@ static void take_message(struct cluster *c, struct member *m, const struct clust
 		            m->name, ev->len);
 }
 
-/* --- The step ------------------------------------------------------------------------ */
+/* --- Event processing ------------------------------------------------------------------------ */
 
-/* Stopped, suspended, or without CPU time: nobody was heard meanwhile, whoever spoke. */
+/* Detect that this process was stopped, suspended or starved of CPU time. It received no heartbeats
+ * during the pause, even from healthy peers. */
 static void note_pause(struct cluster *c, int64_t now_us)
 {
 	struct cluster_action *action;
@@ -324,7 +327,7 @@ static void begin(struct cluster *c, const struct cluster_event *ev)
 		c->stored = ev->raft->last_stored;
 	c->stored_known = true;
 	c->alone = ev->raft->n_voters == 1 && view_is_voter(c, ev->raft, cluster_self(c));
-	/* A hand-over must never find a lease again in its term. */
+	/* Once a leadership transfer starts, the lease must not be renewed in this term. */
 	if (ev->raft->role == ROLE_LEADER && ev->raft->transferring)
 		cluster_release_lease(c);
 	nonmembers_follow_config(c);
@@ -366,7 +369,7 @@ static void take_event(struct cluster *c, const struct cluster_event *ev)
 		return;
 	}
 	if (m == NULL || is_self(c, m))
-		return; /* neither expected nor configured: not listened to */
+		return; /* ignore nodes that are neither expected nor configured */
 	if (ev->type == CLUSTER_REFUSED) {
 		refused_note(c, m, ev->refusal);
 		return;

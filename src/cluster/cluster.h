@@ -1,22 +1,21 @@
-/* The partition life cycle of one node: who is there, who may serve, who must fence.
+/* Per-node cluster state machine: tracks which members are reachable and decides whether this node
+ * may serve clients or must be fenced.
  *
- *  forming --founded/joined--> syncing --in sync, confirmed--> serving <---------+
- *                               ^   |                            | member gone   | all back
- *                               |   | no majority                v               |
- *                        majority   |                         degraded ----------+
- *                               |   v                            | lease ended
- *  stopped <--countdown over-- fenced (minority) <---------------+
+ * - forming -> syncing: the node bootstrapped or joined a cluster
+ * - syncing -> serving: it has caught up and is confirmed by a quorum
+ * - serving <-> degraded: a member became unreachable, or all are reachable again
+ * - syncing, serving, degraded -> fenced: the quorum was lost or the lease expired
+ * - fenced -> syncing: the quorum was restored
+ * - fenced -> stopped: the minority shutdown countdown expired
  *
- * One state machine, advanced by cluster_step(): it gets an event, the time, and a fresh
- * sample of the consensus state; it returns actions. It never reads a clock, sends a byte or
- * touches a disk.
+ * cluster_step() takes an event, the time and a fresh sample of the Raft state, and returns actions
+ * for the caller to execute. The module performs no I/O and never reads a clock.
  *
- * Time is CLOCK_BOOTTIME in microseconds, so that a suspended or stopped process finds its
- * lease expired when it wakes up.
+ * Times are CLOCK_BOOTTIME in microseconds, so that a suspended or stopped process finds its lease
+ * expired when it resumes.
  *
- * What it is not: it does not decide elections (libraft does) and no reply depends on its
- * lease: replies are confirmed by rounds (cluster_open_round()), see
- * doc/decisions/0001-confirmed-replies.md. */
+ * Elections are left to libraft. Replies to clients never rely on the lease; they wait for a
+ * confirmation round (cluster_open_round()). See doc/decisions/0001-confirmed-replies.md. */
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
@@ -31,243 +30,275 @@
 #include "cluster/limits.h"
 #include "cluster/raft_view.h"
 
+/* Lifecycle state of a node. It accepts client requests only when serving or degraded. */
 enum cluster_state {
-	CLUSTER_FORMING,  /* no cluster identity yet: waiting to found or to be admitted */
-	CLUSTER_SYNCING,  /* has an identity, not yet confirmed and caught up */
-	CLUSTER_SERVING,  /* confirmed by a majority, every member heard */
-	CLUSTER_DEGRADED, /* confirmed by a majority, some member not heard */
-	CLUSTER_FENCED,   /* not confirmed by a majority: refuses client work */
-	CLUSTER_STOPPED,  /* told to stop: minority shutdown, removal, or damaged identity */
+	CLUSTER_FORMING,  /* no cluster identity yet; waiting to bootstrap or join */
+	CLUSTER_SYNCING,  /* has an identity, but is not yet confirmed and caught up */
+	CLUSTER_SERVING,  /* confirmed by a quorum; all members are reachable */
+	CLUSTER_DEGRADED, /* confirmed by a quorum; some member is unreachable */
+	CLUSTER_FENCED,   /* not confirmed by a quorum; rejects client requests */
+	CLUSTER_STOPPED,  /* must exit: minority shutdown, removal or damaged identity */
 	CLUSTER_STATES
 };
 
-/* Which side of a partition a node is on, as the runbook's scripts ask it (RB-008 step 1). */
+/* The side of a network partition that a node is on, as queried in runbook RB-008, step 1. */
 enum cluster_side { SIDE_UNKNOWN, SIDE_MINORITY, SIDE_MAJORITY };
 
-/* How an empty node was started. */
+/* Whether a node with an empty data directory asks to join an existing cluster (ERLMCP_JOIN). */
 enum join_wish {
-	JOIN_NO,      /* it founds with its expected members, or waits for an operator */
-	JOIN_STANDBY, /* it asks to be a member without a vote */
-	JOIN_VOTER,   /* it asks to be a voter */
+	JOIN_NO,      /* bootstrap with the expected members, or wait for an operator */
+	JOIN_STANDBY, /* request to join as a non-voting member */
+	JOIN_VOTER,   /* request to join as a voter */
 };
 
+/* Settings of the cluster state machine, validated and copied by cluster_new(). */
 struct cluster_config {
 	char self[NODE_NAME_MAX];                  /* this node's name, erlmcp@host */
-	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* members expected at founding, self included */
+	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* bootstrap members, including this node */
 	size_t n_expected;                         /* at least 1 */
-	unsigned quorum_size;                      /* ERLMCP_QUORUM_SIZE; only makes stricter */
+	unsigned quorum_size;                      /* ERLMCP_QUORUM_SIZE; can only raise the quorum */
 	int64_t heartbeat_interval_us;             /* heartbeat period between members */
-	int64_t detection_us;                      /* a member not heard for this long is lost */
-	int64_t shutdown_delay_us;                 /* SHUTDOWN_DELAY */
-	bool force_shutdown;                       /* FORCE_SHUTDOWN */
-	int64_t start_period_us;  /* countdown never starts earlier unless served */
-	int64_t lease_guard_us;   /* taken off every lease: the fence margin's floor */
-	int64_t promise_max_us;   /* longest promise any member may ever give */
-	int64_t standby_after_us; /* a voter away for longer is replaced by a standby; 0: never */
-	enum join_wish join;      /* an empty node asks to be admitted, and never founds */
-	uint32_t state_takes;     /* newest version of the state that this node takes */
-	bool lost_disk; /* it is empty because what it had was damaged: it waits to be admitted
-	                   again, and never founds */
+	int64_t detection_us;                      /* failure detection timeout */
+	/* SHUTDOWN_DELAY: length of the minority shutdown countdown */
+	int64_t shutdown_delay_us;
+	bool force_shutdown;                       /* FORCE_SHUTDOWN: exit when the countdown expires */
+	/* startup grace period: no countdown unless the node has served */
+	int64_t start_period_us;
+	int64_t lease_guard_us;   /* safety margin subtracted from every lease */
+	int64_t promise_max_us;   /* longest time a member may promise to withhold its vote */
+	/* a standby replaces a voter unreachable for this long; 0 disables */
+	int64_t standby_after_us;
+	enum join_wish join;      /* if set, an empty node requests to join and never bootstraps */
+	uint32_t state_takes;     /* newest state version that this node supports */
+	/* corrupted data was discarded; wait to be readmitted and never bootstrap */
+	bool lost_disk;
 };
 
-/* Both ends of a connection as this node's system names them: address_end(). Zeros: not known, or
- * not to be told. */
+/* The two endpoints of a TCP connection as reported by the local kernel, encoded by address_end().
+ * Both are 0 if they are unknown or must not be sent to the peer. */
 struct link_ends {
 	uint64_t own;
 	uint64_t other;
 };
 
+/* Kinds of input to cluster_step(). Parentheses list the struct cluster_event fields that apply. */
 enum cluster_event_type {
-	CLUSTER_TICK,      /* time passed, or consensus state changed */
-	CLUSTER_LINK_UP,   /* a link to a member was authenticated: peer, epoch */
-	CLUSTER_LINK_DOWN, /* that link is gone: peer, epoch */
-	CLUSTER_LINK_LIFE, /* a life line runs beside it: peer, epoch, ends */
-	CLUSTER_LINK_DEAD, /* no process holds that at its other end, says the system there */
-	CLUSTER_REFUSED,   /* peer was reached, and refuses this node, or we it: refusal */
-	CLUSTER_MESSAGE,   /* a cluster message arrived: peer, epoch, bytes */
-	CLUSTER_STRANGER,  /* a node that takes us for a member spoke to us, and is none: peer */
+	CLUSTER_TICK,      /* time passed or the Raft state changed */
+	CLUSTER_LINK_UP,   /* a link to a member was authenticated (peer, epoch) */
+	CLUSTER_LINK_DOWN, /* a link was closed (peer, epoch) */
+	CLUSTER_LINK_LIFE, /* a liveness connection was established (peer, epoch, ends) */
+	CLUSTER_LINK_DEAD, /* the peer's kernel closed the liveness connection (peer, epoch) */
+	CLUSTER_REFUSED,   /* either side rejected the handshake (peer, refusal) */
+	CLUSTER_MESSAGE,   /* a cluster message arrived (peer, epoch, bytes) */
+	CLUSTER_STRANGER,  /* a non-member contacted this node as a cluster peer (peer) */
 };
 
+/* One input to cluster_step(), with the current time and Raft state. Pointers are borrowed for the
+ * duration of the call. */
 struct cluster_event {
 	enum cluster_event_type type;
 	int64_t now_us;               /* CLOCK_BOOTTIME */
-	int64_t wall_us;              /* CLOCK_REALTIME, to be compared with others'; 0: not told */
-	const struct raft_view *raft; /* sampled for this call, after the last thing libraft did */
-	const char *peer;             /* node name of the link */
-	uint64_t epoch;               /* of the connection: grows with each new one to this peer */
-	struct link_ends ends;        /* of the life line */
-	enum node_refusal refusal;    /* CLUSTER_REFUSED */
-	const uint8_t *bytes;         /* CLUSTER_MESSAGE: the caller's, only during the call */
+	int64_t wall_us;              /* CLOCK_REALTIME, for skew detection; 0 if not provided */
+	const struct raft_view *raft; /* sampled for this call, after libraft last ran */
+	const char *peer;             /* node name of the peer */
+	uint64_t epoch;               /* increases with each new connection to this peer */
+	struct link_ends ends;        /* endpoints of the liveness connection */
+	enum node_refusal refusal;    /* reason for CLUSTER_REFUSED */
+	const uint8_t *bytes;         /* payload of CLUSTER_MESSAGE */
 	size_t len;
-	uint64_t random; /* fresh from the operating system or the simulator's seed */
+	uint64_t random; /* fresh random value from the OS or the simulator */
 };
 
+/* Actions that cluster_step() asks its caller to execute. The comments refer to fields of struct
+ * cluster_action. */
 enum cluster_action_type {
-	CLUSTER_SEND,      /* send bytes to peer over its link, urgent class */
-	CLUSTER_STATE,     /* the state changed: from, to, why */
-	CLUSTER_PERSIST,   /* write identity durably BEFORE carrying out the actions after it */
+	CLUSTER_SEND,      /* send bytes to peer with urgent priority */
+	CLUSTER_STATE,     /* the node's state changed (from, to, text) */
+	CLUSTER_PERSIST,   /* persist the identity BEFORE executing later actions */
 	CLUSTER_BOOTSTRAP, /* bootstrap libraft with identity.members as voters, then start it */
 	CLUSTER_START,     /* start libraft on its empty log: this node was admitted as a learner */
 	CLUSTER_RESET,     /* move the raft data aside and restart as a new, empty incarnation */
-	CLUSTER_EXPEL,     /* leader: remove the voter raft_id (a member's lost incarnation) */
-	CLUSTER_ADMIT,     /* leader: add raft_id for peer as a learner */
-	CLUSTER_PROMOTE,   /* leader: the learner raft_id becomes a voter once it has caught up */
-	CLUSTER_DEMOTE,    /* leader: the voter raft_id becomes a learner */
-	CLUSTER_PLAN,      /* leader: record plan in the configuration: text is why */
-	CLUSTER_PLAN_END,  /* leader: take the plan raft_id out: text is what came of it */
-	CLUSTER_MEET,      /* keep a link to peer from now on */
-	CLUSTER_PART,      /* no longer */
-	CLUSTER_YIELD,     /* leader: give leadership to raft_id, which is better placed to lead */
-	CLUSTER_ORPHANED,  /* the process that led us, raft_id of peer in term, is dead: no promise
-	                      to it binds this node any more */
+	CLUSTER_EXPEL,     /* leader: remove raft_id, such as a lost incarnation */
+	CLUSTER_ADMIT,     /* leader: add peer as a learner with raft_id */
+	CLUSTER_PROMOTE,   /* leader: promote learner raft_id once it has caught up */
+	CLUSTER_DEMOTE,    /* leader: demote voter raft_id to learner */
+	CLUSTER_PLAN,      /* leader: record plan in the configuration; text is the reason */
+	CLUSTER_PLAN_END,  /* leader: remove the plan whose ID is raft_id; text is the outcome */
+	CLUSTER_MEET,      /* start maintaining a link to peer */
+	CLUSTER_PART,      /* stop maintaining a link to peer */
+	CLUSTER_YIELD,     /* leader: transfer leadership to raft_id */
+	/* the leader of term (peer, raft_id) has exited, so this node may vote without waiting for
+	 * its promise to expire */
+	CLUSTER_ORPHANED,
 	CLUSTER_CONFIRMED, /* leader: all rounds up to and including round are confirmed in term */
-	CLUSTER_MEMBER,    /* a member was heard again (up = true) or lost (up = false): peer */
-	CLUSTER_MAJORITY,  /* degraded, and a majority confirmed the leader since a member went:
-	                      RB-008's MAJORITY PARTITION. Once in each such time */
-	CLUSTER_PAUSED,    /* this process did not run for span_us, and sees the consequences now */
-	CLUSTER_COUNTDOWN, /* fenced and reachable < needed: a minority, its countdown began
-	                      (up = true: RB-008's MINORITY PARTITION DETECTED), or that ended
-	                      without shutdown (up = false). Fenced alone may be an election. */
-	CLUSTER_SHUTDOWN,  /* the countdown is over; force says whether to exit or only to log.
-	                      Once in each countdown */
-	CLUSTER_ALARM,     /* something an operator must see: text; raised (up) or cleared */
+	CLUSTER_MEMBER,    /* peer became reachable (up) or unreachable (!up) */
+	/* a quorum confirmed the leader after a member was lost (MAJORITY PARTITION in RB-008);
+	 * once per degraded period */
+	CLUSTER_MAJORITY,
+	CLUSTER_PAUSED,    /* this process resumed after not running for span_us */
+	/* the shutdown countdown started (up; MINORITY PARTITION DETECTED in RB-008) or was
+	 * canceled (!up). It requires reachable < needed, since an election can also fence a
+	 * node */
+	CLUSTER_COUNTDOWN,
+	/* the countdown expired: exit if force is set, otherwise only log; once per countdown */
+	CLUSTER_SHUTDOWN,
+	CLUSTER_ALARM,     /* an alarm was raised (up) or cleared (!up); text describes it */
 };
 
+/* One action or notification from cluster_step(). type determines which fields are set. */
 struct cluster_action {
 	enum cluster_action_type type;
-	enum alarm alarm; /* ALARM: which */
+	enum alarm alarm; /* for CLUSTER_ALARM */
 	enum cluster_state from;
 	enum cluster_state to;
 	bool up;
-	bool force; /* SHUTDOWN: it is no dry run; a lost MEMBER: its process is dead */
+	bool force; /* CLUSTER_SHUTDOWN: not a dry run; CLUSTER_MEMBER: the peer has exited */
 	uint64_t raft_id;
 	uint64_t term;
 	uint64_t round;
-	int64_t span_us;    /* PAUSED; a lost MEMBER: its silence; COUNTDOWN: what is left */
-	unsigned reachable; /* members in sight, self included (RB-008's "Reachable nodes") */
-	unsigned needed;    /* members needed for a majority */
+	int64_t span_us;    /* pause length, time since last contact, or remaining countdown */
+	unsigned reachable; /* reachable members, including this node (RB-008) */
+	unsigned needed;    /* quorum size */
 	struct raft_plan plan;
 	const char *peer; /* valid until the next step */
-	const char *text; /* reason, for the log and the flight recorder; until the next step */
+	const char *text; /* reason to log and record; valid until the next step */
 	const uint8_t *bytes;
 	size_t len;
 };
 
-/* What a step wants done, in this order. Valid until the next step. */
+/* The actions produced by one cluster_step(), which the caller must execute in order. The array is
+ * owned by the cluster and is valid until the next step. */
 struct cluster_actions {
 	const struct cluster_action *items;
 	size_t n;
 };
 
-/* How another member's CLOCK_BOOTTIME differs from ours. The truth is within the error, whatever
- * the network did: a heartbeat was sent after ours that it echoes had arrived. */
+/* Estimated offset of a peer's clock from the local clock. The error bound holds for any network
+ * delay, because a peer's heartbeat is always sent after the arrival of the heartbeat that it
+ * echoes. */
 struct clock_offset {
-	int64_t us;       /* its clock minus ours */
-	int64_t error_us; /* plus or minus; -1: not measured */
+	int64_t us;       /* peer's clock minus local clock */
+	int64_t error_us; /* maximum error in either direction; -1 if not measured */
 };
 
-/* One member as this node sees it now. */
+/* Current status of one cluster member, as observed by this node. */
 struct member_status {
 	char name[NODE_NAME_MAX];
-	uint64_t raft_id; /* 0: never seen and not in the configuration */
+	uint64_t raft_id; /* 0 if never seen and not in the configuration */
 	bool self;
-	bool voter;                /* in the newest configuration */
-	bool member;               /* the same, or a learner there; before founding: expected */
+	bool voter;                /* voter in the latest configuration */
+	bool member;               /* voter or learner; before bootstrap, an expected member */
 	bool linked;               /* an authenticated link is up */
-	bool heard;                /* heard within the detection time */
-	bool dead;                 /* its process ended, says the system there */
-	bool hears_us;             /* it said so in what we last heard of it */
-	int64_t silent_us;         /* since it was last heard; -1: never */
-	int64_t rtt_us;            /* smoothed; -1: unknown */
-	struct clock_offset clock; /* of CLOCK_BOOTTIME */
-	struct clock_offset wall;  /* of the clock that people read */
-	uint64_t applied;          /* as it last said */
-	uint64_t stored;           /* entries on its disk, as it last said */
-	bool storing;              /* its disk takes them, as far as is known */
-	enum cluster_state state;  /* as it last said */
-	enum node_refusal refusal; /* it runs, and refuses this node, or we it */
+	bool heard;                /* a heartbeat arrived within the detection timeout */
+	bool dead;                 /* its process is known to have exited */
+	bool hears_us;             /* it last reported receiving this node's heartbeats */
+	int64_t silent_us;         /* time since last contact; -1 if there was none */
+	int64_t rtt_us;            /* smoothed round-trip time; -1 if unknown */
+	struct clock_offset clock; /* CLOCK_BOOTTIME offset */
+	struct clock_offset wall;  /* wall clock offset */
+	uint64_t applied;          /* last reported applied index */
+	uint64_t stored;           /* last reported persisted log index */
+	bool storing;              /* it is believed to be able to write its log */
+	enum cluster_state state;  /* last reported state */
+	enum node_refusal refusal; /* why either side rejected the handshake, if it did */
 };
 
-/* One directed edge of the reachability matrix: does `to` hear `from`? */
+/* One directed edge of the reachability matrix: whether member `to` receives heartbeats from member
+ * `from`. */
 struct edge_status {
-	bool known; /* reported within the detection time, by `to` itself or relayed */
+	bool known; /* `to` reported it, directly or by relay, within the detection timeout */
 	bool up;
-	int64_t age_us; /* since this state began, as the reporter counts */
+	int64_t age_us; /* time since `up` last changed, on the reporter's clock */
 };
 
+/* This node's view of the cluster at one point in time, filled in by cluster_status(). */
 struct cluster_status {
 	enum cluster_state state;
-	char why[STATUS_WHY_MAX]; /* one sentence: the verdict's reason with its numbers */
+	char why[STATUS_WHY_MAX]; /* one sentence that explains the state */
 	enum cluster_side side;
-	unsigned reachable;  /* members in sight, self included */
-	unsigned needed;     /* members needed to serve */
-	unsigned storing;    /* voters in sight whose disks take entries */
-	unsigned unstored;   /* members in sight whose disks do not */
-	bool parted;         /* all members are up, and the network between some is cut */
-	bool left_behind;    /* this node's does not, and entries are missing here: no reads */
-	unsigned configured; /* voters of the newest configuration; expected before founding */
+	unsigned reachable;  /* reachable members, including this node */
+	unsigned needed;     /* quorum required to serve */
+	unsigned storing;    /* reachable voters that can write their log */
+	unsigned unstored;   /* reachable members that cannot write their log */
+	bool parted;         /* all members are up, but some cannot reach each other */
+	/* this node cannot write its log and lacks entries, so it cannot serve reads */
+	bool left_behind;
+	unsigned configured; /* number of voters; before bootstrap, of expected members */
 	unsigned quorum_size;
-	enum node_refusal refusal; /* but for this there would be enough members to serve */
-	bool regrowing;            /* recovered: quorum_size does not count until as many vote */
-	bool quorum_mismatch;      /* quorum_size differs from the expected members (RB-008) */
-	int64_t lease_left_us; /* of the leader's lease or of the follower's verdict; <= 0: none */
+	enum node_refusal refusal; /* handshake rejection that alone prevents a quorum */
+	/* after recovery: quorum_size is ignored until there are that many voters */
+	bool regrowing;
+	bool quorum_mismatch;      /* quorum_size differs from the expected member count (RB-008) */
+	/* remaining leader lease or follower confirmation; <= 0 if none */
+	int64_t lease_left_us;
 	int64_t state_since_us;
-	int64_t countdown_left_us;   /* -1: no countdown */
-	bool served;                 /* since the process started */
-	char change[ORDER_TEXT_MAX]; /* the change of the members under way; "": none */
-	uint64_t view_hash;          /* of the members in sight */
+	int64_t countdown_left_us;   /* time until minority shutdown; -1 if not counting down */
+	bool served;                 /* has been serving at some point since the process started */
+	char change[ORDER_TEXT_MAX]; /* membership change in progress, or "" */
+	uint64_t view_hash;          /* hash of the set of reachable members */
 	size_t n_members;
 	struct member_status members[MEMBERS_MAX];          /* sorted by name */
-	struct edge_status edges[MEMBERS_MAX][MEMBERS_MAX]; /* [from][to], members' order */
+	/* [from][to], indexed like members */
+	struct edge_status edges[MEMBERS_MAX][MEMBERS_MAX];
 };
 
 struct cluster;
 
-/* Make a cluster module's state for a node with this (already loaded) identity. Copies both.
- * The caller has increased identity->boot for this start and written it durably.
- * ST_INVALID when the configuration breaks a rule; fault then names it. */
+/* Create a node's cluster state machine, copying config and identity. The caller must already have
+ * incremented and persisted identity->boot for this start. Free *ret with cluster_free().
+ *
+ * Returns ST_INVALID for an invalid configuration or ST_NOMEM, with details in *fault. */
 CHECKED enum status cluster_new(const struct cluster_config *config,
                                 const struct identity *identity, int64_t now_us,
                                 struct fault *fault, struct cluster **ret);
+
+/* Free a state machine created by cluster_new(). c may be NULL. */
 void cluster_free(struct cluster *c);
 
-/* Advance by one event. Never fails: what a peer sends wrongly becomes an alarm action. */
+/* Process one event and return the resulting actions in *ret, valid until the next step. Never
+ * fails: invalid input from a peer produces an alarm action. */
 void cluster_step(struct cluster *c, const struct cluster_event *ev, struct cluster_actions *ret);
 
-/* When cluster_step() with CLUSTER_TICK is wanted next, at the latest. */
+/* Return the time (CLOCK_BOOTTIME, in microseconds) by which cluster_step() must next be called
+ * with CLUSTER_TICK. */
 int64_t cluster_deadline_us(const struct cluster *c);
 
-/* Leader only: start a confirmation round for all reads and replies waiting now, and return
- * its number in *round; the heartbeats that carry it are in *ret. CLUSTER_CONFIRMED follows when
- * `needed` members (self included) answered that the leader still leads in this term. With one
- * voter it is in *ret already. ST_NOT_LEADER when the sampled state says so; ST_FENCED when
- * this node's lease is over. */
+/* Start a leadership confirmation round for all pending reads and replies (Raft thesis, 6.4).
+ *
+ * Stores the round number in *round and the heartbeats to send in *ret. CLUSTER_CONFIRMED is
+ * emitted once a quorum, including this node, has acknowledged it as leader in this term; with a
+ * single voter, that action is already in *ret. Returns ST_NOT_LEADER if this node is not the
+ * leader, or ST_FENCED if its lease has expired. */
 CHECKED enum status cluster_open_round(struct cluster *c, const struct cluster_event *ev,
                                        uint64_t *round, struct cluster_actions *ret);
 
-/* True when this node leads within its lease, and it and this voter are all that a round needs:
- * then the voter's word that it follows confirms as a round would. */
+/* Return true if this node is the leader, holds a valid lease and forms a quorum together with the
+ * voter named peer. That voter's acknowledgment is then equivalent to a full confirmation round. */
 bool cluster_confirmed_by(const struct cluster *c, const struct raft_view *raft, const char *peer,
                           int64_t now_us);
 
-/* True when this node's disk takes nothing and it lacks entries: clients would wait in vain. */
+/* Return true if this node cannot write its log and is missing entries, so that client requests
+ * waiting for those entries would not complete. */
 bool cluster_left_behind(const struct cluster *c);
 
-/* Give the leader's lease up for good in its present term (leadership transfer, shutdown). */
+/* Give up the leader lease for the rest of the current term, before a leadership transfer or
+ * shutdown. */
 void cluster_release_lease(struct cluster *c);
 
-/* True while client work may be accepted: serving or degraded, and the lease not over at now. */
+/* Return true if this node may accept client requests: it is serving or degraded, and its lease has
+ * not expired at now_us. */
 bool cluster_may_serve(const struct cluster *c, const struct raft_view *raft, int64_t now_us);
 
-/* For how long no majority has confirmed whom this node follows; 0: one does, so that it knows what
- * is committed. */
+/* Return how long this node has been without a quorum-confirmed leader, in microseconds. Returns 0
+ * while it has one, in which case it knows what is committed. */
 int64_t cluster_doubt_us(const struct cluster *c, const struct raft_view *raft, int64_t now_us);
 
-/* True when fewer members are in sight, both ways, than are needed to serve. */
+/* Return true if fewer than a quorum of members are reachable in both directions. */
 bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft);
 
-/* True when votes must be neither asked for nor given: this process forgot its promises at
- * restart and the longest of them may still run (architecture, "a restarted voter"). */
+/* Return true if this node must neither request nor grant Raft votes. After a restart, it abstains
+ * for the maximum promise duration, because its previous process may have promised a leader not to
+ * vote for another candidate. */
 bool cluster_votes_muted(const struct cluster *c, int64_t now_us);
 
 /* For a fenced node: the monotonic time, in microseconds, from which an election can be expected to
@@ -275,71 +306,92 @@ bool cluster_votes_muted(const struct cluster *c, int64_t now_us);
  * reachable voter may still be abstaining after a restart (see cluster_votes_muted()). */
 int64_t cluster_election_possible_us(const struct cluster *c, const struct raft_view *raft);
 
-/* What an operator orders about the members. */
+/* Types of operator command that affect cluster membership or leadership. */
 enum order_type {
-	ORDER_PLAN,     /* change the members: kind, subject, other */
-	ORDER_CANCEL,   /* end the change under way where it stands */
-	ORDER_TRANSFER, /* subject shall lead */
+	ORDER_PLAN,     /* start a membership change (kind, subject, other) */
+	ORDER_CANCEL,   /* stop the active change without undoing completed steps */
+	ORDER_TRANSFER, /* transfer leadership to subject */
 };
 
+/* An operator command to change the membership or the leader. subject is the name of the node to
+ * act on. */
 struct order {
 	enum order_type type;
 	enum plan_kind kind;
 	char subject[NODE_NAME_MAX];
-	char other[NODE_NAME_MAX]; /* "" where the kind knows none */
+	char other[NODE_NAME_MAX]; /* member being replaced, or "" if not applicable */
 };
 
+/* Result of validating an operator's membership command with cluster_judge(). */
 struct order_verdict {
-	enum status st;            /* ST_OK: carry it out; ST_EXISTS: it is so already; ST_AGAIN: a
-	                              moment later */
-	struct raft_plan plan;     /* ST_OK: to be recorded, but for its id; or to be cancelled */
-	uint64_t raft_id;          /* ST_OK of a transfer: the next leader */
-	char text[ORDER_TEXT_MAX]; /* the answer: what will be, or why not, with the arithmetic */
+	/* ST_OK to proceed, ST_EXISTS if redundant, ST_AGAIN to retry shortly, or another error */
+	enum status st;
+	struct raft_plan plan;     /* on ST_OK, the plan to record (ID not yet set) or cancel */
+	uint64_t raft_id;          /* new leader, for an accepted transfer */
+	char text[ORDER_TEXT_MAX]; /* effect or rejection reason, with voter counts */
 };
 
-/* Leader: may this be done now? Changes nothing. */
+/* Check whether an operator's membership or leadership command can be executed now, and store the
+ * decision and a message in *ret. Only the leader accepts commands. Does not modify cluster
+ * state. */
 void cluster_judge(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                    const struct order *order, struct order_verdict *ret);
 
-/* An empty node, by an operator's command: found with these of the expected members, itself
- * among them. All of them must be in sight and empty. The sentence in text is the answer. */
+/* Bootstrap a cluster from the n named members at an operator's request. They must include this
+ * node, be reachable and empty, and form a quorum of the expected members; otherwise an error is
+ * returned. text receives the message for the operator, and *ret the actions to execute. */
 CHECKED enum status cluster_found(struct cluster *c, const struct cluster_event *ev,
                                   const char names[][NODE_NAME_MAX], size_t n,
                                   char text[ORDER_TEXT_MAX], struct cluster_actions *ret);
 
-/* Forget what is not in evidence now about the members, and ask all of them anew. Promises,
- * lease and rounds stay: it is safe at any time. */
+/* Discard stale information about peers and request fresh state from all of them; *ret receives the
+ * actions to execute. Safe at any time, because promises, the lease and confirmation rounds are
+ * preserved. */
 void cluster_reset_view(struct cluster *c, const struct cluster_event *ev,
                         struct cluster_actions *ret);
 
-/* The clock of the member of this name; unmeasured when it is unknown. */
+/* Return the offset of the named member's CLOCK_BOOTTIME from this node's. The result has error_us
+ * == -1 if the member or its offset is unknown. */
 struct clock_offset cluster_clock(const struct cluster *c, const char *name, int64_t now_us);
 
+/* Return this node's lifecycle state as of the last cluster_step(). */
 enum cluster_state cluster_state(const struct cluster *c);
-/* When the present state began. */
+/* Return the time (CLOCK_BOOTTIME, in microseconds) at which this node entered its current
+ * state. */
 int64_t cluster_state_since_us(const struct cluster *c);
 
-/* The raft id of the linked member with this name, as it last said in a message of this very
- * cluster; 0 while unknown, foreign or not trusted (rolled back). */
+/* Return the Raft ID last reported by the named peer. Returns 0 if the peer is unknown,
+ * disconnected, not in this cluster, or untrusted because its disk was rolled back. */
 uint64_t cluster_peer_id(const struct cluster *c, const char *peer);
 
-/* This process among all that ever ran, as its heartbeats name it; 0: before its first event. */
+/* Return the run ID, a random number sent in heartbeats that distinguishes this process from all
+ * others, including earlier runs of this node. Returns 0 before the first event. */
 uint64_t cluster_run(const struct cluster *c);
-/* What is known here of a process that was a member's. */
+/* Liveness of one process (run) of a cluster member, as observed by this node. */
 enum cluster_sight {
-	SIGHT_HEARD,  /* it is alive */
-	SIGHT_SILENT, /* it is lost from sight, or left behind by its disk */
-	SIGHT_GONE,   /* it is dead, replaced, unknown, or silent for PROCESS_GONE_US */
+	SIGHT_HEARD,  /* running and reachable */
+	SIGHT_SILENT, /* unreachable, or lagging because it cannot write its log */
+	SIGHT_GONE,   /* exited, replaced, unknown, or suspect for PROCESS_GONE_US */
 };
+
+/* Return the liveness of the member process with the given run ID (see cluster_run()). An unknown
+ * ID yields SIGHT_GONE. */
 enum cluster_sight cluster_sight(const struct cluster *c, uint64_t run, int64_t now_us);
 
+/* Return this node's identity, which the caller writes to disk on CLUSTER_PERSIST. It is owned by
+ * c. */
 const struct identity *cluster_identity(const struct cluster *c);
 
-/* Note in the identity that the log holds entries. True when that is news: the caller then
- * writes the identity durably. */
+/* Record in this node's identity that its Raft log contains entries. Returns true if the identity
+ * changed, in which case the caller must persist it. */
 bool cluster_note_logged(struct cluster *c);
+
+/* Fill *ret with this node's view of the cluster at now_us: its state, quorum counts, members and
+ * reachability matrix. */
 void cluster_status(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                     struct cluster_status *ret);
+
+/* Return the name of a lifecycle state as a static string, such as "serving". */
 const char *cluster_state_name(enum cluster_state state);
 
 #endif

@@ -21,7 +21,7 @@ void death_line(struct cluster *c, struct member *m, uint64_t epoch, const struc
 	message_send(c, m);
 }
 
-/* Nobody stands between us when both sides see the same ends. */
+/* Return true if both nodes observe the same endpoints, meaning that no proxy is in between. */
 static bool is_direct(const struct member *m)
 {
 	return m->ends.own != 0 && m->ends.own == m->told.other && m->ends.other == m->told.own;
@@ -37,7 +37,7 @@ void death_told(struct cluster *c, struct member *m, uint64_t epoch)
 {
 	const struct wire_ended wire = {m->head.raft_id, m->head.run};
 
-	/* A heartbeat over this very link says which process was at its other end. */
+	/* Only a heartbeat received on this link identifies the process at its other end. */
 	if (epoch != m->epoch || !is_direct(m) || m->sent_us == 0 || c->deaths_doubted ||
 	    death_known(c, m))
 		return;
@@ -85,7 +85,7 @@ void death_take_heartbeat(struct cluster *c, struct member *m,
 {
 	if (!death_known(c, m) || heartbeat->echo_us <= m->dead_us)
 		return;
-	/* It has heard what we said after its death. */
+	/* The peer echoed a heartbeat that was sent after it was declared dead. */
 	c->deaths_doubted = true;
 	alarm_raise(c, m, ALARM_LIVES,
 	            "a connection to %.60s was ended in its name, and it lives: something between "
@@ -93,7 +93,8 @@ void death_take_heartbeat(struct cluster *c, struct member *m,
 	            m->name);
 }
 
-/* Its heartbeat said that this very process leads our term: there can be no other leader in it. */
+/* Return true if this node follows m and the same process of m reported being leader in the current
+ * term. That term can have no other leader. */
 static bool led_us(const struct cluster *c, const struct member *m)
 {
 	const struct raft_view *raft = c->raft;
@@ -103,8 +104,8 @@ static bool led_us(const struct cluster *c, const struct member *m)
 	       m->said.role == ROLE_LEADER && m->said.term == raft->term;
 }
 
-/* Who leads in the place of a dead one has no promise yet, and its followers no verdict: they do
- * not wait for the next heartbeat. */
+/* After replacing a dead leader, send heartbeats immediately. Until they are exchanged, the new
+ * leader has no lease and its followers are unconfirmed. */
 static void succeed(struct cluster *c)
 {
 	if (!c->orphaned || c->raft->leader_id == 0)

@@ -1,16 +1,17 @@
-/* Who is dead for certain: evidence that the system of the other side gives.
+/* Crash detection: establishing that a peer process has exited, using evidence from its kernel.
  *
- * Silence says nothing about a process: it may be cut off, stopped, or slow. But beside each link
- * runs a life line (erlang/net/liveness.c), and an orderly end of that (a FIN) is sent by the
- * kernel that holds its other end when no process has it open any more. That process is dead: it
- * answers nobody, and no promise to it binds anybody. This is true of a process, never of a name or
- * an address: whoever comes back is another one.
+ * Missing heartbeats prove nothing, since the peer may be partitioned, stopped or slow. Each link
+ * therefore has an idle liveness connection (erlang/net/liveness.c), on which the peer's kernel
+ * sends a FIN once no process holds the socket open. That process can no longer answer clients, so
+ * promises made to it are void. This applies to one process, never to a name or address: a
+ * restarted node is a different process.
  *
- * It counts only where nobody stands between the two, who could end one half of the connection
- * and keep the other: both sides tell each other its ends as they see them. Who sees such an end
- * tells all others.
+ * The FIN is trusted only on a direct connection, because a proxy could close one half and keep the
+ * other open. To verify this, both nodes exchange the endpoints that they observe. A node that
+ * detects an exit notifies all other peers.
  *
- * doc/decisions/0011-evidence-of-death.md says why this is safe, and what is no evidence. */
+ * See doc/decisions/0011-evidence-of-death.md for the safety argument and for what does not count
+ * as evidence. */
 #ifndef CLUSTER_CRASH_DETECTOR_H
 #define CLUSTER_CRASH_DETECTOR_H
 
@@ -25,23 +26,30 @@ struct link_ends;
 struct member;
 struct wire_heartbeat;
 
-/* A life line runs beside the link to m: tell it what we see of that. */
+/* Record the endpoints of a new liveness connection to peer m and send them to m, so that it can
+ * verify that no proxy is in between. Ignored unless epoch identifies the current link. */
 void death_line(struct cluster *c, struct member *m, uint64_t epoch, const struct link_ends *ends);
 
-/* m says which ends the link has, or that a process is dead. */
+/* Handle a message in which peer m reports the endpoints of its liveness connection (WIRE_ENDS) or
+ * the exit of another node (WIRE_ENDED). Returns an error if body cannot be decoded. */
 CHECKED enum status death_take(struct cluster *c, struct member *m, struct cursor *body);
 
-/* The system at the other end says that nobody holds the life line of this link any more. */
+/* Handle the closing of a liveness connection by the kernel of peer m. If the connection was direct
+ * and epoch identifies the current link, declare the peer's process dead and notify the other
+ * peers. */
 void death_told(struct cluster *c, struct member *m, uint64_t epoch);
 
-/* Should a heartbeat prove that the dead live, evidence is not believed any more. */
+/* Check whether a heartbeat proves that peer m was wrongly declared dead. If so, raise an alarm and
+ * disable crash detection until this node restarts. */
 void death_take_heartbeat(struct cluster *c, struct member *m,
                           const struct wire_heartbeat *heartbeat);
 
-/* The process that m last was is dead. */
+/* Return true if the most recently seen process of peer m is known to have exited, as opposed to
+ * being merely unreachable. */
 bool death_known(const struct cluster *c, const struct member *m);
 
-/* Free this node of a dead leader. */
+/* Emit CLUSTER_ORPHANED if this node's leader is known to have exited, so that an election need not
+ * wait for its lease to expire. Called once per cluster_step(). */
 void death_advance(struct cluster *c);
 
 #endif

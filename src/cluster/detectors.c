@@ -9,7 +9,8 @@
 #include "cluster/slow_disk.h"
 #include "cluster/view.h"
 
-/* One of the two cannot write the other's term down: that has an alarm of its own. */
+/* Return true if this node or m cannot persist the other's newer term. A separate disk alarm covers
+ * that case. */
 static bool term_waits_for_disk(const struct cluster *c, const struct member *m)
 {
 	if (m->said.term > c->raft->term)
@@ -17,7 +18,7 @@ static bool term_waits_for_disk(const struct cluster *c, const struct member *m)
 	return m->said.term < c->raft->term && m->unstored_us != 0;
 }
 
-/* NULL, or how the link's word and Raft's differ about this member of the configuration. */
+/* Describe how link heartbeats and Raft disagree about member m, or return NULL if they agree. */
 static const char *disagreement(const struct cluster *c, const struct member *m)
 {
 	const struct raft_view *raft = c->raft;
@@ -39,9 +40,9 @@ static const char *disagreement(const struct cluster *c, const struct member *m)
 	return NULL;
 }
 
-/* Architecture, section 3, says "longer than one detection time". An ordinary election takes
- * longer than that: Raft must wait for a promise to run out that the link need not wait for.
- * An alarm at each of them would be noise, so they must disagree for longer than several. */
+/* One detection timeout (architecture, section 3) is too short. A normal election takes longer,
+ * because Raft must wait for promises to expire and the link detector need not. Allow several
+ * timeouts so that elections do not raise the alarm. */
 int64_t detectors_patience_us(const struct cluster *c)
 {
 	int64_t unit = c->config.promise_max_us > c->config.detection_us ? c->config.promise_max_us
@@ -72,7 +73,8 @@ void detectors_compare(struct cluster *c)
 	}
 }
 
-/* What member `at` hears was told within the detection time; what we hear is always fresh. */
+/* Return true if the member's reachability row was reported within the detection timeout. This
+ * node's own row is always fresh. */
 static bool row_is_fresh(const struct cluster *c, size_t at)
 {
 	const struct row *row = &c->rows[at];
@@ -81,14 +83,14 @@ static bool row_is_fresh(const struct cluster *c, size_t at)
 	       (row->reported_us >= 0 && c->now_us - row->reported_us < c->config.detection_us);
 }
 
-/* Both ways between two members, as the matrix tells. */
+/* Return true if the reachability matrix shows that members a and b can reach each other. */
 static bool edge_both_ways(const struct cluster *c, size_t a, size_t b)
 {
 	return row_is_fresh(c, a) && row_is_fresh(c, b) && c->rows[a].edges[b].up &&
 	       c->rows[b].edges[a].up;
 }
 
-/* Voters that member `at` reaches both ways, itself included. */
+/* Count the voters that the member at idx reaches in both directions, including itself. */
 static unsigned reach_of(const struct cluster *c, const struct raft_view *raft, size_t at)
 {
 	unsigned n = 1;
@@ -111,8 +113,8 @@ bool detectors_row_is_fresh(const struct cluster *c, const struct member *m)
 	return row_is_fresh(c, (size_t)(m - c->members));
 }
 
-/* A leader without a majority in sight, or one that gave its lease up for a hand-over that
- * failed: it leads on in a term that can never have a lease again. */
+/* Return true if this leader cannot reach a quorum, or released its lease for a transfer that
+ * failed and so cannot hold one again in this term. */
 static bool must_yield(const struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;
@@ -150,7 +152,6 @@ const struct member *detectors_best_placed(const struct cluster *c, unsigned lea
 	return best;
 }
 
-/* It leads with a lease, and neither a hand-over nor a change of the members is under way. */
 bool detectors_peace(const struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;
@@ -160,9 +161,10 @@ bool detectors_peace(const struct cluster *c)
 	       c->next_change_us <= c->now_us && lease_end_us(c, raft) > c->now_us;
 }
 
-/* A follower that reaches strictly more voters than this leader and has done so for long: who
- * is cut off from here alone could serve again. Reach grows with each such hand-over, so
- * leadership cannot go round. */
+/* Return a follower that reaches strictly more voters than this leader, once one has existed for
+ * YIELD_PATIENCE_US; otherwise NULL. Transferring to it lets nodes that are partitioned only from
+ * this leader serve again. Each such transfer increases connectivity, so leadership cannot
+ * cycle. */
 static const struct member *better_placed(struct cluster *c)
 {
 	const bool peace = detectors_peace(c);

@@ -1,10 +1,11 @@
-/* Two more readings of the same evidence, each with its own consequence.
+/* Cross-checking of the failure detectors, and leadership transfer based on reachability.
  *
- * Link silence and Raft contact are independent: when they differ about a member for longer
- * than ordinary elections take, something between them is broken, and an operator must know.
- * A leader that does not reach a majority both ways hands over to a member that does; so does
- * one whose hand-over failed, for its lease is gone for good in this term, and one that was
- * cut from more members than another for long. */
+ * Link heartbeats and Raft contact are independent failure detectors. If they disagree about a
+ * member for longer than a normal election takes, an alarm is raised.
+ *
+ * A leader that cannot reach a quorum in both directions transfers leadership to a member that can.
+ * It also transfers leadership after a failed transfer, which leaves it without a lease for the
+ * rest of the term, or when another voter has been better connected for a sustained period. */
 #ifndef CLUSTER_DETECTORS_H
 #define CLUSTER_DETECTORS_H
 
@@ -15,33 +16,41 @@ struct cluster;
 struct member;
 struct raft_view;
 
-/* Raise or clear "detectors disagree" for each member. */
+/* Raise ALARM_DETECTORS for each member about which link heartbeats and Raft have disagreed for
+ * longer than the grace period, and clear it once they agree. */
 void detectors_compare(struct cluster *c);
 
-/* What contradicts itself for no longer may be an ordinary election. */
+/* Return how long, in microseconds, the failure detectors may disagree before an alarm is raised.
+ * Shorter disagreements can be caused by a normal election. */
 int64_t detectors_patience_us(const struct cluster *c);
 
-/* It leads with a lease, and neither a hand-over nor a change of the members is under way. */
+/* Return true if this node is the leader, holds a valid lease, and has no leadership transfer or
+ * membership change in progress. */
 bool detectors_peace(const struct cluster *c);
 
-/* A hand-over to m, or a vote for it, would cost no time: it has nearly all that is committed. */
+/* Return true if m follows this leader and has applied to within YIELD_LAG entries of the commit
+ * index, so that it could become leader without delay. */
 bool detectors_keeps_up(const struct cluster *c, const struct member *m);
 
-/* Voters that m reaches both ways, itself included. */
+/* Return the number of voters that member m can reach in both directions, including m itself. */
 unsigned detectors_reach(const struct cluster *c, const struct raft_view *raft,
                          const struct member *m);
 
-/* What m hears was told within the detection time. */
+/* Return true if the row of member m in the reachability matrix was reported within the failure
+ * detection timeout. This node's own row is always fresh. */
 bool detectors_row_is_fresh(const struct cluster *c, const struct member *m);
 
-/* Of the voters that this node reaches, the one that reaches most; NULL: none reaches least. soon:
- * of those that keep up. */
+/* Choose a target for leadership transfer: the reachable voter, other than this node, that can
+ * reach the most voters. If caught_up_only is set, lagging voters are skipped. Returns NULL if no
+ * candidate reaches at least min_reach voters. */
 const struct member *detectors_best_placed(const struct cluster *c, unsigned least, bool soon);
 
-/* Emit CLUSTER_YIELD to this one. */
+/* Emit a CLUSTER_YIELD action to transfer leadership to target, and delay the next automatic
+ * transfer by YIELD_INTERVAL_US. */
 void detectors_yield_to(struct cluster *c, const struct member *to);
 
-/* Emit CLUSTER_YIELD when somebody else is better placed to lead. */
+/* Transfer leadership if this leader has lost its quorum or released its lease, or if another voter
+ * has better connectivity or a faster disk. Called once per cluster_step(). */
 void detectors_yield(struct cluster *c);
 
 #endif

@@ -8,7 +8,7 @@
 #include "cluster/internal.h"
 #include "cluster/view.h"
 
-/* One bit for each member, by its place in the table. */
+/* Return the bit for m in a bitmask indexed by position in the member table. */
 static unsigned bit_of(const struct cluster *c, const struct member *m)
 {
 	return 1U << (m - c->members);
@@ -28,7 +28,7 @@ static bool serves(enum cluster_state state)
 	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
 }
 
-/* A majority confirmed somebody in sight, so there is one. */
+/* Return true if this node or a reachable peer is serving, which proves that a quorum exists. */
 static bool somebody_serves(const struct cluster *c)
 {
 	if (serves(c->state))
@@ -42,8 +42,9 @@ static bool somebody_serves(const struct cluster *c)
 	return false;
 }
 
-/* As a holder of the record knows it: voters whose names are in sight under a new, empty
- * incarnation. One that is new and has been admitted shows that the cluster went on. */
+/* On a node that still has its data, return the bitmask of voters that are reachable as new, empty
+ * incarnations. Returns 0 if a new incarnation has been admitted, since that shows that the cluster
+ * made progress. */
 static unsigned lost_voters(const struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;
@@ -63,9 +64,10 @@ static unsigned lost_voters(const struct cluster *c)
 	return lost;
 }
 
-/* As an empty member knows it, which never saw the record: a founding names all expected
- * members, and the holders offer the record, or a leader invites, whom it names. So who stays
- * empty beside a holder has no part in any majority. */
+/* On an empty node, return the bitmask of empty expected members, or 0 if no reachable one has a
+ * cluster identity. A bootstrap record lists all expected members, and each listed incarnation is
+ * sent the record or an invitation. A node that stays empty while an existing member is reachable
+ * therefore cannot count toward a quorum. */
 static unsigned empty_members(const struct cluster *c)
 {
 	unsigned empty = bit_of(c, &c->members[c->self]);
@@ -74,7 +76,7 @@ static unsigned empty_members(const struct cluster *c)
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		/* Kept out for another reason, which has its own alarm. */
+		/* Admission is blocked for another reason, which has its own alarm. */
 		if (m->hello == HELLO_DIFFERS || (m->alarms & 1U << ALARM_PROMISE) != 0)
 			return 0;
 		if (is_self(c, m) || !m->expected || !view_in_sight(c, m))
@@ -87,7 +89,7 @@ static unsigned empty_members(const struct cluster *c)
 	return founded ? empty : 0;
 }
 
-/* Voters of the configuration, as far as this node can know them. */
+/* Return the number of voters, or the number of expected members if this node is empty. */
 static unsigned voters(const struct cluster *c)
 {
 	bool empty = c->identity.state == IDENTITY_EMPTY;
@@ -95,7 +97,7 @@ static unsigned voters(const struct cluster *c)
 	return (unsigned)(empty ? c->config.n_expected : c->raft->n_voters);
 }
 
-/* The members whose lost disks leave no majority; 0: there may be one. */
+/* Return the bitmask of members that lost their disks, or 0 if a majority may still exist. */
 static unsigned fatal_losses(const struct cluster *c)
 {
 	bool empty = c->identity.state == IDENTITY_EMPTY;
@@ -121,7 +123,7 @@ static void tell(struct cluster *c)
 			len += (size_t)snprintf(names + len, sizeof names - len, "%s%.60s",
 			                        len == 0 ? "" : ", ", c->members[i].name);
 	}
-	/* The names come last: should there be too many, the remedy is whole. */
+	/* Put the names last so that truncation does not cut off the recovery instructions. */
 	alarm_raise(c, cluster_self(c), ALARM_DISKS,
 	            "at most %u of %u voters still have their disks, %u are needed; restore %u of "
 	            "the data directories named last or, if what only they held may be lost, stop "

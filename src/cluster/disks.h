@@ -1,17 +1,16 @@
-/* A majority of disks lost: nobody may ever decide anything again, and somebody must say so.
+/* Detection of permanent quorum loss after a majority of the voters have lost their disks.
  *
- * A member that comes back empty is a new incarnation; the old one's vote is gone with its
- * disk. While a majority of the old votes is left, the leader replaces the lost ones
- * (admission.h). When fewer are left, the holders of the record wait for a majority and the
- * empty members for admission, both for ever: only an operator can help. Architecture,
- * section 3. */
+ * A member that restarts empty is a new incarnation, and the old incarnation's vote is lost with
+ * its disk. While a majority of the old voters remain, the leader replaces the lost ones
+ * (admission.h). Otherwise the surviving members wait forever for a quorum and the empty ones for
+ * admission, so an operator must intervene. See the architecture document, section 3. */
 #ifndef CLUSTER_DISKS_H
 #define CLUSTER_DISKS_H
 
 struct cluster;
 
-/* Raise or clear "majority of disks lost". It is raised only when it is certain: members out
- * of sight count as if they had their disks. */
+/* Raise or clear the "majority of disks lost" alarm. It is raised only when the loss is certain:
+ * unreachable members are assumed to still have their data. Called once per cluster_step(). */
 void disks_advance(struct cluster *c);
 
 #endif

@@ -8,11 +8,11 @@
 #include "cluster/view.h"
 
 enum {
-	SHOWN_MAX = 3, /* names of a list: enough to tell which cluster it is */
+	SHOWN_MAX = 3, /* names shown per list; enough to identify the cluster */
 	LIST_MAX = 160,
 };
 
-/* "a, b, c and 2 more", without the node that it is about. */
+/* Format names as "a, b, c and 2 more", omitting the name exclude. */
 static const char *list(const struct wire_roster *names, const char *but, char ret[LIST_MAX])
 {
 	size_t len = 0;
@@ -47,7 +47,8 @@ static bool have_one_in_common(const struct wire_roster *a, const struct wire_ro
 	return false;
 }
 
-/* m is the other side of the two, whichever that is. */
+/* Check that the newcomer's seed list overlaps the member list, and record the result for peer m,
+ * which is either the newcomer or a member. */
 static void compare(struct cluster *c, struct member *m, const char *newcomer,
                     const struct wire_roster *expected, const struct wire_roster *members)
 {
@@ -101,10 +102,10 @@ void expected_take_hello(struct cluster *c, struct member *m, const struct wire_
 	struct wire_roster here;
 
 	expected_roster(c, &here);
-	/* This node was let in a moment ago, and its log does not say yet who else was. */
+	/* This node was just admitted, and its log contains no configuration yet. */
 	if (here.n == 0)
 		return;
-	/* While nobody leads, who is missing may just not have been heard yet. */
+	/* Without a leader a mismatch is inconclusive: some members may not have connected yet. */
 	if (c->raft->leader_id != 0 || have_one_in_common(&wanted, &here, m->name))
 		compare(c, m, m->name, &wanted, &here);
 }

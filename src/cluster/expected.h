@@ -1,10 +1,11 @@
-/* Which cluster an empty node belongs to: one where it expects somebody besides itself.
+/* Seed list check: an empty node may only join a cluster that contains one of its seed nodes other
+ * than itself.
  *
- * Names and addresses are used again, so that a dead member's name may be that of a node which
- * is meant for another cluster with the same cookie. What the node expects (ERLMCP_SEED_NODES) is
- * in its hello, who the members are is in their roster; both sides compare the two. The cluster
- * admits nobody who expects none of its members, and the node takes no invitation from there:
- * either is enough. */
+ * Names and addresses are reused, so a dead member's name may now belong to a node intended for
+ * another cluster with the same cookie. The node sends its seed list (ERLMCP_SEED_NODES) in its
+ * hello, the members send their member list, and both sides compare the two. If the lists do not
+ * overlap, the cluster does not admit the node and the node ignores the cluster's invitations.
+ * Either check alone is sufficient. */
 #ifndef CLUSTER_EXPECTED_H
 #define CLUSTER_EXPECTED_H
 
@@ -13,14 +14,16 @@ struct member;
 struct wire_hello;
 struct wire_roster;
 
-/* At a member: m is empty and said whom it expects. */
+/* On a member: check that the seed list in the hello from empty node m names a member of this
+ * cluster. Updates m->seed_match and raises an alarm on a mismatch. */
 void expected_take_hello(struct cluster *c, struct member *m, const struct wire_hello *hello);
 
-/* At an empty node: m said who the members of its cluster are. */
+/* On an empty node: check that the member list received from m contains one of this node's seeds.
+ * Updates m->seed_match and raises an alarm on a mismatch. */
 void expected_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
 
-/* The members that are here, this node included. One that is away does not count: its name may be
- * somebody else's by now. */
+/* Store the names of the reachable members, including this node, in *ret. Unreachable members are
+ * omitted because their names may have been reused. */
 void expected_roster(const struct cluster *c, struct wire_roster *ret);
 
 #endif

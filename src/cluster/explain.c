@@ -51,7 +51,7 @@ static void take_vote(const struct cluster *c, const struct raft_view *raft,
 	ret->counts = raft->role == ROLE_LEADER ? promise > now_us : ret->in_sight;
 }
 
-/* Before the founding there are no voters: who is expected. */
+/* Describe an expected member in place of a voter. There are no voters before bootstrap. */
 static void take_expected(const struct cluster *c, const struct member *m, int64_t now_us,
                           struct explain_vote *ret)
 {
@@ -98,7 +98,8 @@ void cluster_explain(const struct cluster *c, const struct raft_view *raft, int6
 	lease = lease > 0 ? lease : c->confirmed_end_us;
 	ret->lease_left_us = lease > 0 ? lease - now_us : INT64_MIN;
 	if (ret->lease_left_us > c->config.promise_max_us)
-		ret->lease_left_us = c->config.promise_max_us; /* the only voter's has no end */
+		/* a sole voter's lease never expires */
+		ret->lease_left_us = c->config.promise_max_us;
 	ret->muted = cluster_votes_muted(c, now_us);
 	ret->reachable = view_reachable(c, raft);
 	ret->needed = view_needed(c, raft);

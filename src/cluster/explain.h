@@ -1,7 +1,8 @@
-/* Why a node is in its state, with what it was decided from: for `erlmcp-admin explain`.
+/* The cause of a node's cluster state and the inputs that determined it, for `erlmcp-admin
+ * explain`.
  *
- * The rules stand in one table (CAUSE_MAP): what state_reason.c puts into a sentence, and what an
- * operator can do about it, are the same decision. */
+ * All causes are defined in CAUSE_MAP, so the message built by state_reason.c and the remedy shown
+ * to the operator come from the same decision. */
 #ifndef CLUSTER_EXPLAIN_H
 #define CLUSTER_EXPLAIN_H
 
@@ -10,7 +11,7 @@
 
 #include "cluster/cluster.h"
 
-/* name, word, the rule, where the runbooks treat it, what to do */
+/* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                               \
 	X(NOT_FOUNDED, "not_founded", "A cluster is founded when every expected member is here.",  \
 	  "RB-010, Prerequisites",                                                                 \
@@ -112,47 +113,54 @@ enum cause {
 	    CAUSES
 };
 
+/* Operator-facing description of why a node is in a cluster state. */
 struct cause_text {
 	const char *word;
 	const char *rule;
-	const char *section; /* of the runbooks */
+	const char *section; /* runbook section that covers this cause */
 	const char *remedy;
 };
 
+/* Return the identifier, rule, runbook section and remedy for a cause. The result is static. */
 const struct cause_text *cause_text(enum cause cause);
 
-/* One voter, as the arithmetic of the majority sees it. */
+/* One voter's contribution to the quorum, as reported by `erlmcp-admin explain`. */
 struct explain_vote {
 	char name[NODE_NAME_MAX];
 	bool self;
-	bool in_sight;             /* heard, and it hears this node */
-	bool counts;               /* leader: its promise runs; else: in sight */
-	int64_t silent_us;         /* -1: never heard */
-	int64_t promise_us;        /* leader: for how long it still refuses others; -1: not known */
-	enum node_refusal refusal; /* it runs, and refuses this node, or we it */
+	bool in_sight;             /* heartbeats arrive in both directions */
+	/* on the leader: its promise is unexpired; on other nodes: it is reachable */
+	bool counts;
+	int64_t silent_us;         /* time since last contact, or -1 if there was none */
+	/* on the leader: time left on its promise not to vote; -1 if unknown */
+	int64_t promise_us;
+	/* why connections with this voter are rejected, if they are */
+	enum node_refusal refusal;
 };
 
+/* A node's cluster state and the inputs that determined it, filled by cluster_explain(). */
 struct cluster_explanation {
 	enum cluster_state state;
 	enum cause cause;
 	char why[STATUS_WHY_MAX];
 	enum raft_role role;
 	uint64_t term;
-	char leader[NODE_NAME_MAX];    /* that Raft knows; "": none */
-	char confirmed[NODE_NAME_MAX]; /* the last leader that was confirmed; "": none */
+	char leader[NODE_NAME_MAX];    /* current Raft leader, or "" if unknown */
+	char confirmed[NODE_NAME_MAX]; /* last leader confirmed by a quorum, or "" */
 	uint64_t confirmed_term;
-	int64_t lease_left_us;     /* negative: over for so long; INT64_MIN: never had one */
-	bool muted;                /* it neither gives nor asks for votes yet: it was restarted */
-	unsigned reachable;        /* voters in sight */
-	unsigned needed;           /* to serve */
-	unsigned majority;         /* to elect a leader */
-	unsigned counted;          /* votes that count */
-	int64_t countdown_left_us; /* -1: none */
+	int64_t lease_left_us;     /* negative once expired; INT64_MIN if there never was a lease */
+	bool muted;                /* recently restarted, so it neither grants nor requests votes yet */
+	unsigned reachable;        /* number of reachable voters */
+	unsigned needed;           /* voters required to serve requests */
+	unsigned majority;         /* voters required to elect a leader */
+	unsigned counted;          /* voters that currently count toward the quorum */
+	int64_t countdown_left_us; /* time left in the minority shutdown countdown, or -1 */
 	size_t n_votes;
 	struct explain_vote votes[MEMBERS_MAX];
 };
 
-/* Of this node, now. raft: sampled at now_us. */
+/* Fill *ret with this node's cluster state, its cause, and the lease and quorum data behind it.
+ * raft must have been sampled at now_us (monotonic microseconds). */
 void cluster_explain(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                      struct cluster_explanation *ret);
 

@@ -26,7 +26,7 @@ void message_begin(struct cluster *c, unsigned type)
 
 void message_send(struct cluster *c, const struct member *m)
 {
-	assert(buf_status(&c->scratch) == ST_OK); /* preallocated, and every message has a bound */
+	assert(buf_status(&c->scratch) == ST_OK); /* preallocated for the largest message */
 	outbox_send(&c->out, m->name, c->scratch.base, c->scratch.len);
 }
 
@@ -50,7 +50,7 @@ static void fill_consensus(const struct cluster *c, struct wire_heartbeat *heart
 		heartbeat->lease_left_us = lease_left;
 }
 
-/* What this step's heartbeats have in common. */
+/* Fill in the fields shared by all heartbeats sent in this step. */
 static void heartbeat_fill(const struct cluster *c, struct wire_heartbeat *heartbeat)
 {
 	memset(heartbeat, 0, offsetof(struct wire_heartbeat, names));
@@ -64,8 +64,9 @@ static void heartbeat_fill(const struct cluster *c, struct wire_heartbeat *heart
 
 static void heartbeat_send(struct cluster *c, struct member *m, struct wire_heartbeat *heartbeat)
 {
-	/* A leader needs fresh promises; who sees other members than we do, or whose first
-	 * heartbeat on this link is missing, shall tell us at once. Answers never ask. */
+	/* Request an immediate reply if this node is the leader and so needs fresh promises, if the
+	 * peer has sent no heartbeat on this link yet, or if its view of the members differs. A
+	 * reply never requests another reply. */
 	heartbeat->ask = !m->answer_due && (c->raft->role == ROLE_LEADER || m->sent_us == 0 ||
 	                                    m->said.view_hash != heartbeat->view_hash);
 	heartbeat->echo_us = m->sent_us;
@@ -97,7 +98,7 @@ void heartbeats_send(struct cluster *c)
 void heartbeat_hurry(const struct cluster *c, struct member *m)
 {
 	m->next_heartbeat_us = c->now_us;
-	m->answer_due = false; /* a heartbeat of our own may ask */
+	m->answer_due = false; /* not a reply, so it may request one */
 }
 
 void heartbeats_hurry(struct cluster *c)

@@ -1,4 +1,4 @@
-/* Beats: the one message that flows all the time, written and paced here. */
+/* Construction and scheduling of the heartbeats that members exchange continuously. */
 #ifndef CLUSTER_HEARTBEATS_H
 #define CLUSTER_HEARTBEATS_H
 
@@ -7,20 +7,24 @@
 struct cluster;
 struct member;
 
-/* The head that starts each of our messages is in c->scratch; the caller adds the body, then
- * message_send(). */
+/* Start a cluster message of the given enum wire_type by writing its header to c->scratch. The
+ * caller appends the body and then calls cluster_message_send(). */
 void message_begin(struct cluster *c, unsigned type);
+
+/* Queue a copy of the message in c->scratch for member m. The message is dropped if the outbox is
+ * full. */
 void message_send(struct cluster *c, const struct member *m);
 
-/* Send every heartbeat that is due: by the clock, because it was asked for, or for a new round. */
+/* Queue a heartbeat for each connected member that is due one: because its interval has elapsed, it
+ * requested a reply, or a confirmation round has started. */
 void heartbeats_send(struct cluster *c);
 
-/* Make a heartbeat due to every linked member now. */
+/* Schedule a heartbeat to every connected member for the next heartbeats_send() call. */
 void heartbeats_hurry(struct cluster *c);
-/* The same for one member. */
+/* Schedule a heartbeat to m for the next heartbeats_send() call, regardless of the interval. */
 void heartbeat_hurry(const struct cluster *c, struct member *m);
 
-/* When the next heartbeat is due. */
+/* Return the monotonic time, in microseconds, at which the next heartbeat is due. */
 int64_t heartbeats_deadline_us(const struct cluster *c);
 
 #endif

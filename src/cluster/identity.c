@@ -23,7 +23,7 @@ static const char magic[MAGIC_LEN + 1] = "ERLMCPID";
 
 uint64_t identity_successor(uint64_t parent_id, uint64_t random)
 {
-	uint64_t own = (random & OWN_HALF) | 1; /* the whole is never 0 */
+	uint64_t own = (random & OWN_HALF) | 1; /* ensures a nonzero ID */
 
 	if (own == (parent_id & OWN_HALF))
 		own ^= 2;
@@ -89,7 +89,7 @@ static enum status fail(struct fault *fault, enum status st, size_t at, const ch
 	return st;
 }
 
-/* The frame: magic, version, length and checksum. Leaves the body in *body. */
+/* Validate the magic, version, length and checksum, and point *body at the body. */
 static enum status open_frame(const uint8_t *bytes, size_t len, struct cursor *body,
                               struct fault *fault)
 {

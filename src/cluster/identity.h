@@ -1,5 +1,5 @@
-/* Who this node is across restarts: one small record, written durably before anything that
- * relies on it happens. File format version 5: see identity.c. */
+/* The node's persistent identity: a small record that is written durably before any action that
+ * depends on it. See identity.c for the file format (version 5). */
 #ifndef CLUSTER_IDENTITY_H
 #define CLUSTER_IDENTITY_H
 
@@ -12,39 +12,51 @@
 #include "cluster/limits.h"
 
 enum identity_state {
-	IDENTITY_EMPTY,    /* this incarnation belongs to no cluster yet */
-	IDENTITY_FOUNDER,  /* accepted a founding record: log starts with its configuration */
-	IDENTITY_ADMITTED, /* admitted by a leader: log starts empty, filled by replication */
+	IDENTITY_EMPTY,    /* not part of any cluster yet */
+	/* took part in bootstrap; the log starts with the initial configuration */
+	IDENTITY_FOUNDER,
+	/* admitted by a leader; the log starts empty and is filled by replication */
+	IDENTITY_ADMITTED,
 };
 
+/* What the identity file records about one cluster member. */
 struct identity_member {
 	char name[NODE_NAME_MAX];
-	uint64_t raft_id;    /* its newest incarnation in the configuration, as far as known */
-	uint64_t boot;       /* highest boot counter this node has seen of that incarnation */
-	uint64_t founder_id; /* what the founding record names, and it never changes; 0: nothing */
+	uint64_t raft_id;    /* Raft ID of its latest known incarnation */
+	uint64_t boot;       /* highest boot counter seen from that incarnation */
+	uint64_t founder_id; /* its Raft ID in the bootstrap record, or 0; never changes */
 };
 
+/* Contents of the identity file: this node's Raft ID, its cluster and the known members. */
 struct identity {
 	enum identity_state state;
-	bool logged;             /* its log has held entries: an empty one is a lost one */
-	uint64_t cluster_id;     /* 0 while EMPTY */
+	bool logged;             /* the log has held entries, so an empty log indicates data loss */
+	uint64_t cluster_id;     /* 0 in IDENTITY_EMPTY */
 	uint64_t raft_id;        /* random per incarnation, never 0 */
-	uint64_t boot;           /* grows by one at each start of this incarnation */
-	uint32_t promise_max_ms; /* longest promise this cluster ever allows; set at founding */
-	size_t n_members;        /* FOUNDER: those of the record, then who joined later */
+	uint64_t boot;           /* incremented each time the node starts with this data directory */
+	/* cluster-wide limit on a follower's promise not to vote; set at bootstrap */
+	uint32_t promise_max_ms;
+	/* in IDENTITY_BOOTSTRAPPED, the initial members precede those that joined later */
+	size_t n_members;
 	struct identity_member members[MEMBERS_MAX];
-	uint64_t parent_id;    /* the cluster that this one was recovered from; 0: founded anew */
-	uint64_t parent_index; /* last index taken over from it */
-	bool regrowing;        /* ... and it has not had ERLMCP_QUORUM_SIZE voters since: that
-	                          setting makes nobody stricter until it has */
+	uint64_t parent_id;    /* ID of the cluster this one was recovered from, or 0 */
+	uint64_t parent_index; /* last log index inherited from the parent cluster */
+	/* The cluster was recovered and has not yet grown back to ERLMCP_QUORUM_SIZE voters. Until
+	 * it has, that setting does not raise the quorum. */
+	bool regrowing;
 };
 
-/* A cluster that is recovered or restored from another one keeps the upper half of its id, so that
- * everybody who hears the two ids knows whether they have a common past. */
+/* Return a new nonzero ID for a cluster recovered or restored from cluster parent_id. It keeps the
+ * parent's upper 32 bits, so that two IDs reveal whether their clusters share history. The lower
+ * bits are derived from random. */
 uint64_t identity_successor(uint64_t parent_id, uint64_t random);
+
+/* Return true if two cluster IDs descend from the same original cluster, that is, their upper 32
+ * bits match. */
 bool identity_related(uint64_t cluster_id, uint64_t other_id);
 
-/* Append the file form, checksum included. */
+/* Append id to b in the identity file format, including the checksum. Check buf_status() for
+ * errors. */
 void identity_encode(const struct identity *id, struct buf *b);
 
 /* Read the file form. ST_CORRUPT (checksum, cut short, impossible values) or ST_UNSUPPORTED

@@ -1,8 +1,9 @@
-/* The state of the cluster module, shared by its files and by nobody else.
+/* Private state of the cluster module.
  *
- * Who writes what: view.c the members' link and contact fields and the matrix, lease.c the
- * promises and the verdict, rounds.c the rounds, crash_detector.c who is dead, bootstrap.c and
- * admission.c the identity, lifecycle.c the state, disks.c the lost disks. Everybody reads. */
+ * Any file in the module may read it, but each part has designated writers: view.c for the members'
+ * link and contact fields and the reachability matrix, lease.c for promises and the follower's
+ * confirmation, rounds.c for confirmation rounds, crash_detector.c for dead processes, bootstrap.c
+ * and admission.c for the identity, lifecycle.c for the state, and disks.c for lost disks. */
 #ifndef CLUSTER_INTERNAL_H
 #define CLUSTER_INTERNAL_H
 
@@ -16,27 +17,28 @@
 #include "cluster/outbox.h"
 #include "cluster/wire.h"
 
-/* How this leader's disk compares with those of a majority: slow_disk.h. */
+/* Tracks how far the leader's disk lags behind the disks of a majority. See slow_disk.h. */
 struct slow_disk {
-	uint64_t index;        /* committed by others, not yet on this disk; 0: there is none */
-	int64_t since_us;      /* since then */
-	int64_t slow_since_us; /* waits have been long since then; -1: they are short */
-	int64_t worst_us;      /* the longest of these */
-	int64_t ended_us;      /* the last of these */
-	int64_t told_us;       /* when the alarm was last justified */
+	uint64_t index;        /* log index that is committed but not yet stored locally, or 0 */
+	int64_t since_us;      /* when the wait for index began */
+	int64_t slow_since_us; /* start of the current series of slow writes, or -1 */
+	int64_t worst_us;      /* longest lag in that series */
+	int64_t ended_us;      /* when the last slow write completed */
+	int64_t told_us;       /* when the alarm condition last held */
 };
 
-/* What a member expects at founding, compared with us. */
+/* Whether the bootstrap member list in a peer's hello matches this node's. */
 enum hello_verdict { HELLO_NONE, HELLO_SAME, HELLO_DIFFERS };
 
-/* An empty node and a cluster, of which the member is one side and we the other: expected.h. */
+/* Whether an empty node's seed list overlaps a cluster's members. This node is on one side of the
+ * comparison and a peer on the other. See expected.h. */
 enum meant {
 	MEANT_UNKNOWN,
-	MEANT_HERE,      /* the node expects somebody in the cluster */
-	MEANT_ELSEWHERE, /* it does not, and is not admitted */
+	MEANT_HERE,      /* at least one seed is a member */
+	MEANT_ELSEWHERE, /* no seed is a member, so the node is not admitted */
 };
 
-/* The newest heartbeat of a member, as far as it is needed after its arrival. */
+/* The state that a peer reported in its latest heartbeat. */
 struct said {
 	enum cluster_state state;
 	bool started;
@@ -47,175 +49,200 @@ struct said {
 	uint64_t applied;
 	uint64_t stored;
 	bool disk_short;
-	int64_t wall_offset_us; /* its wall clock less its other one; 0: not told */
+	/* its wall clock minus its monotonic clock; 0 if not reported */
+	int64_t wall_offset_us;
 	uint64_t view_hash;
 };
 
+/* What this node knows about one node: itself, another member or a connected non-member. */
 struct member {
 	char name[NODE_NAME_MAX];
-	uint64_t hash; /* of the name, as on the wire */
-	bool expected; /* named in the configuration of this node */
+	uint64_t hash; /* hash of the name, as used on the wire */
+	bool expected; /* listed in this node's seed nodes */
 
 	bool linked;           /* an authenticated link is up */
-	uint64_t epoch;        /* of that link: messages of older ones are dropped */
-	int64_t linked_us;     /* since when; echoes from before it do not count */
-	struct link_ends ends; /* of its life line, as our system names them; zeros: unknown */
-	struct link_ends told; /* ... as it says that its system does */
+	uint64_t epoch;        /* epoch of the link; messages from older links are dropped */
+	int64_t linked_us;     /* when the link came up; earlier echoed timestamps are ignored */
+	/* liveness connection endpoints as seen locally; zero if unknown */
+	struct link_ends ends;
+	struct link_ends told; /* the same endpoints as reported by the peer */
 
-	bool known;            /* head is of this process's time */
-	struct wire_head head; /* who it is, as it last said */
-	bool foreign;          /* it belongs to another cluster: never heard */
-	bool untrusted;        /* its disk was rolled back: its promises and answers do not count */
-	bool heard;            /* within the detection time */
-	int64_t heard_us;      /* it was alive then for certain, on our clock; -1: never heard */
-	int64_t arrived_us;    /* its newest heartbeat arrived */
-	int64_t sent_us; /* that heartbeat's own send time, to be echoed; 0: none on this link */
-	int64_t rtt_us;  /* smoothed round trip; -1: unknown */
-	struct clock_offset clock; /* of it against ours, the best of what its heartbeats told */
-	int64_t clock_us;          /* when that was measured */
+	bool known;            /* a header has been received since this process started */
+	struct wire_head head; /* header of its latest message, which identifies it */
+	bool foreign;          /* belongs to another cluster; never considered reachable */
+	bool untrusted;        /* its disk was rolled back, so its promises and acks are ignored */
+	bool heard;            /* heard from within the failure detection timeout */
+	int64_t heard_us;      /* latest local time at which it was certainly alive, or -1 */
+	int64_t arrived_us;    /* when its latest heartbeat arrived */
+	/* that heartbeat's send timestamp, to be echoed; 0 if none on this link */
+	int64_t sent_us;
+	int64_t rtt_us;  /* smoothed round-trip time, or -1 if unknown */
+	struct clock_offset clock; /* best estimate of its clock offset, from heartbeats */
+	int64_t clock_us;          /* when the offset was measured */
 	struct said said;
-	uint64_t said_run; /* the process that said so */
+	uint64_t said_run; /* run ID of the process that sent the reported state */
 
-	enum node_refusal refusal; /* its last one: refused.h */
-	int64_t refused_us;        /* when that was ... */
-	int64_t refused_since_us;  /* ... and since when it has been so */
+	/* reason for the latest connection rejection; see refused.h */
+	enum node_refusal refusal;
+	int64_t refused_us;        /* time of the latest rejection */
+	int64_t refused_since_us;  /* when rejections for this reason began */
 
-	uint64_t dead_run; /* this process of it is dead for certain; 0: none is known */
-	int64_t dead_us;   /* since when we know */
+	uint64_t dead_run; /* run ID of a process known to have exited, or 0 */
+	int64_t dead_us;   /* when that exit was detected */
 
-	int64_t nonmember_us;    /* neither expected nor a member: since then, or last linked */
-	int64_t away_since_us;   /* a voter that nobody hears, as far as told; -1: somebody does */
-	uint32_t promise_ms;     /* longest promise that it is configured for; 0: not told */
-	bool regrowing;          /* its cluster was recovered and is not whole again */
-	uint32_t takes;          /* newest state version that it takes; 0: not told */
-	enum join_wish petition; /* it asked to be admitted */
+	int64_t nonmember_us;    /* when it was last connected, expected or a member */
+	int64_t away_since_us;   /* since when no voter can reach this voter, or -1 */
+	uint32_t promise_ms;     /* its configured maximum promise; 0 if not reported */
+	bool regrowing;          /* its cluster was recovered and is not yet back to full size */
+	uint32_t takes;          /* newest state version it supports; 0 if not reported */
+	enum join_wish petition; /* the role in which it asked to join, if any */
 
-	uint64_t stored;      /* entries on its disk, at the last look ... */
-	int64_t unstored_us;  /* ... which takes none, or has no space, since then; 0: it does */
-	uint64_t applied;     /* at the last look */
-	int64_t unapplied_us; /* meanwhile it lacks entries, since then; 0: it does not */
+	uint64_t stored;      /* its last stored index at the previous check */
+	int64_t unstored_us;  /* since when its disk has been stalled or full, or 0 */
+	uint64_t applied;     /* its last applied index at the previous check */
+	/* since when the disk stall has kept it from applying entries, or 0 */
+	int64_t unapplied_us;
 
-	bool answer_due;           /* it asked: heartbeat at once */
-	int64_t next_heartbeat_us; /* the next heartbeat to it is due */
-	int64_t next_offer_us;     /* earliest next founding record, admission or verdict */
-	int64_t next_hello_us;     /* the next hello to it is due */
-	enum hello_verdict hello;  /* what it expects */
-	enum meant meant;          /* one of us two is empty: does it belong to the other? */
-	int64_t disagree_since_us; /* link and consensus evidence differ; -1: they agree */
-	int64_t cut_since_us;      /* another one and it are up, and cut from each other; -1: no */
-	unsigned alarms;           /* raised, one bit each */
+	bool answer_due;           /* it requested an immediate heartbeat in reply */
+	int64_t next_heartbeat_us; /* when the next heartbeat to it is due */
+	/* earliest time for the next bootstrap, admission or rejection message */
+	int64_t next_offer_us;
+	int64_t next_hello_us;     /* when the next hello to it is due */
+	enum hello_verdict hello;  /* whether it expects the same members as this node */
+	enum meant meant;          /* result of the seed list check, if either side is empty */
+	/* since when link state and Raft state have disagreed, or -1 */
+	int64_t disagree_since_us;
+	/* since when it has been partitioned from another live member, or -1 */
+	int64_t cut_since_us;
+	unsigned alarms;           /* bitmask of active alarms */
 
-	uint64_t promise_id;    /* leader's book: the promise was given by this incarnation */
-	uint64_t promise_term;  /* in this term */
-	int64_t promise_end_us; /* own send time + promise - drift */
-	uint64_t ack_id;        /* leader's book: incarnation that answered */
-	uint64_t ack_term;      /* newest answered round of this term */
+	uint64_t promise_id;    /* on the leader: Raft ID that gave the promise */
+	uint64_t promise_term;  /* term of the promise */
+	int64_t promise_end_us; /* expiry: local send time + promise duration - drift */
+	uint64_t ack_id;        /* on the leader: Raft ID that acknowledged ack_round */
+	uint64_t ack_term;      /* term of ack_round, the latest round it acknowledged */
 	uint64_t ack_round;
-	bool spared;         /* others were quicker: it is asked only when they are late */
-	uint64_t round_term; /* follower's book: newest round heard from it as leader */
+	bool spared;         /* slower than the quorum, so contacted only when a round is late */
+	/* on a follower: term of the latest round received from this leader */
+	uint64_t round_term;
 	uint64_t round;
 
-	size_t record;    /* its place in the identity, if it is still there */
-	uint64_t boot_id; /* incarnation and boot counter that were announced ... */
+	size_t record;    /* cached index into identity.members; may be stale */
+	uint64_t boot_id; /* Raft ID for which the boot counter was announced */
 	uint64_t boot;
-	uint64_t boot_run; /* ... by this process */
+	uint64_t boot_run; /* run ID of the process that announced it */
 
-	uint64_t proven_id;   /* incarnation that certainly stored ... */
-	uint64_t proven;      /* ... the log up to here, committed (known while leading) */
-	uint64_t checked_run; /* process of it whose disk was compared with the above */
+	uint64_t proven_id;   /* Raft ID to which durable_index applies */
+	uint64_t proven;      /* committed index it is known to have stored; tracked while leader */
+	uint64_t checked_run; /* run ID of the last process checked for disk rollback */
 };
 
-/* One directed edge: does the row's member hear the column's? */
+/* One cell of the reachability matrix: whether the row's member receives heartbeats from the
+ * column's member. */
 struct edge {
 	bool up;
-	int64_t since_us; /* this node's clock */
+	int64_t since_us; /* time of the last change, on the local clock */
 };
 
+/* One row of the reachability matrix: the peers from which a member reports receiving
+ * heartbeats. */
 struct row {
-	int64_t reported_us; /* when the row's member said so, on this node's clock; -1: never */
-	uint64_t version;    /* that member's own send time */
+	int64_t reported_us; /* local time of the report, or -1 if there is none */
+	uint64_t version;    /* send timestamp on the reporting member's clock */
 	struct edge edges[MEMBERS_MAX];
 };
 
+/* One node's cluster state machine: membership, failure detection, lease and lifecycle. A step is
+ * the processing of one event. Times are monotonic microseconds unless noted. */
 struct cluster {
 	struct cluster_config config;
 	struct identity identity;
-	int64_t started_us; /* this process began */
-	uint64_t run;       /* random per process; 0 until the first event */
-	bool restarted;     /* the identity is older than this process: promises are forgotten */
-	bool alone;         /* the newest configuration has one voter: this node */
-	bool settled;       /* the founding's first commit is known to have happened */
+	int64_t started_us; /* process start time */
+	uint64_t run;       /* random ID of this process; 0 until the first event */
+	bool restarted;     /* the identity predates this process, so earlier promises were lost */
+	bool alone;         /* this node is the only voter in the latest configuration */
+	bool settled;       /* the first commit after bootstrap is known to have happened */
 
-	const struct raft_view *raft; /* sample of the present step; NULL between steps */
-	int64_t now_us;               /* of the present or last step */
-	int64_t paused_us;            /* no step was made for so long, the last time ... */
-	int64_t resumed_us;           /* ... and the next one then; 0: never */
-	int64_t wall_us;              /* the wall clock in that step; 0: not told */
-	int64_t wall_offset_us;       /* the same less now_us, at the last look; 0: none yet */
-	int64_t wall_jump_us;         /* it moved by this at once ... */
-	int64_t wall_jumped_us;       /* ... then; 0: never */
-	uint64_t random;              /* of the present step */
-	uint64_t term;                /* of the last sample */
-	bool stored_known;            /* stored is known: consensus started in this process */
-	uint64_t stored;              /* last_stored when it did */
+	const struct raft_view *raft; /* Raft state for the current step; NULL between steps */
+	int64_t now_us;               /* time of the current or last step */
+	int64_t paused_us;            /* duration of the last stall between steps */
+	int64_t resumed_us;           /* when that stall ended, or 0 if there was none */
+	int64_t wall_us;              /* wall clock time at now_us; 0 if not supplied */
+	int64_t wall_offset_us;       /* wall_us - now_us at the previous check; initially 0 */
+	int64_t wall_jump_us;         /* size of the last wall clock jump */
+	int64_t wall_jumped_us;       /* when that jump occurred, or 0 */
+	uint64_t random;              /* random value supplied for the current step */
+	uint64_t term;                /* Raft term in the latest sample */
+	bool stored_known;            /* Raft has started, so initial_stored is valid */
+	uint64_t stored;              /* last stored index when Raft started */
 
 	size_t n_members;
-	size_t self;                        /* index of this node */
-	struct member members[MEMBERS_MAX]; /* expected ones first, sorted; then as they come */
-	struct row rows[MEMBERS_MAX];       /* the reachability matrix, members' order */
+	size_t self;                        /* index of this node in members */
+	/* expected members first, sorted; then others in order of discovery */
+	struct member members[MEMBERS_MAX];
+	struct row rows[MEMBERS_MAX];       /* reachability matrix, indexed like members */
 
-	uint64_t released_term;       /* leader: the lease of this term was given up for good */
-	uint64_t confirmation_term;   /* follower: the leader of this term confirmed us ... */
-	uint64_t confirmation_leader; /* ... this one ... */
-	int64_t confirmation_end_us;  /* ... until then */
-	uint64_t confirmed_term;      /* the last standing, kept to explain a fence */
-	uint64_t confirmed_leader;    /* raft id */
-	int64_t confirmed_end_us;     /* 0: never confirmed */
+	uint64_t released_term;       /* on the leader: term whose lease was permanently released */
+	/* on a follower: term of the lease received from the leader */
+	uint64_t confirmation_term;
+	uint64_t confirmation_leader; /* Raft ID of that leader */
+	int64_t confirmation_end_us;  /* when the follower's copy of the lease expires */
+	uint64_t confirmed_term;      /* term of the last valid lease, kept to explain fencing */
+	uint64_t confirmed_leader;    /* Raft ID of that lease's leader */
+	int64_t confirmed_end_us;     /* expiry of that lease, or 0 if there never was one */
 
-	uint64_t round;           /* newest round opened by this process */
-	uint64_t round_term;      /* its term */
-	uint64_t confirmed_round; /* newest confirmed of that term */
-	int64_t hedge_us;         /* when those are asked who are spared; 0: nobody waits to be */
+	uint64_t round;           /* latest confirmation round started by this process */
+	uint64_t round_term;      /* term of that round */
+	uint64_t confirmed_round; /* latest round confirmed in that term */
+	int64_t hedge_us;         /* when to send the round to the hedge_only members, or 0 */
 
-	enum cluster_state state; /* moved only by lifecycle.c */
+	enum cluster_state state; /* changed only by lifecycle.c */
 	int64_t state_since_us;
-	bool sync_known;     /* SYNCING: sync_index was learnt from a confirmation */
-	bool starting;       /* SYNCING: for the first time */
-	uint64_t sync_index; /* caught up when this is applied */
-	bool served;         /* since the process started */
-	int64_t majority_us; /* DEGRADED: the verdict is known then; -1: told, or none is due */
-	int64_t countdown_since_us; /* minority countdown; -1: none */
+	bool sync_known;     /* in SYNCING: sync_index has been received from the leader */
+	bool starting;       /* in SYNCING: this is the first sync since startup */
+	uint64_t sync_index; /* the node has caught up once this index is applied */
+	bool served;         /* the node has served at some point since startup */
+	/* in DEGRADED: when to report being in the majority; -1 if not pending */
+	int64_t majority_us;
+	int64_t countdown_since_us; /* start of the minority shutdown countdown, or -1 */
 	bool shutdown_told;         /* CLUSTER_SHUTDOWN was emitted in this countdown */
 
-	int64_t next_change_us;  /* earliest next membership change */
-	int64_t next_yield_us;   /* earliest next attempt to hand leadership over */
-	int64_t better_since_us; /* leader: a follower has been better placed; -1: none is */
+	int64_t next_change_us;  /* earliest time for the next membership change */
+	int64_t next_yield_us;   /* earliest time for the next leadership transfer */
+	/* on the leader: since when a follower has been better connected, or -1 */
+	int64_t better_since_us;
 
 	struct slow_disk slow_disk;
 
-	bool orphaned;       /* the leader was found dead, and no other one leads yet */
-	bool deaths_doubted; /* evidence of a death was wrong once: it is not believed any more */
+	bool orphaned;       /* the leader is known to be dead and has no successor yet */
+	/* crash detection gave a false positive and is no longer trusted */
+	bool deaths_doubted;
 
-	unsigned disks_lost;         /* members, a bit each, whose losses leave no majority */
-	int64_t disks_lost_since_us; /* exactly these */
+	unsigned disks_lost;         /* bitmask of members whose lost disks leave no majority */
+	int64_t disks_lost_since_us; /* when disks_lost last changed */
 
-	struct buf scratch; /* one message being written; preallocated */
+	struct buf scratch; /* preallocated buffer for the message being built */
 	struct outbox out;
 };
 
+/* Return this node's entry in the member table. */
 static inline struct member *cluster_self(struct cluster *c)
 {
 	return &c->members[c->self];
 }
 
+/* Return true if m is this node's entry in the member table. */
 static inline bool is_self(const struct cluster *c, const struct member *m)
 {
 	return m == &c->members[c->self];
 }
 
-/* The newest configuration's entry for a name (of two incarnations a voter's) or an incarnation;
- * NULL: none. */
+/* Look up a node name in the latest Raft configuration. If the name appears twice, prefer the
+ * voter. Returns a pointer into raft, or NULL if not found. */
 const struct raft_voter *config_by_name(const struct raft_view *raft, const char *name);
+
+/* Look up a Raft ID in the latest Raft configuration. Returns a pointer into raft, or NULL if not
+ * found. */
 const struct raft_voter *config_by_id(const struct raft_view *raft, uint64_t raft_id);
 
 #endif

@@ -6,13 +6,13 @@
 #include "cluster/quorum.h"
 #include "cluster/view.h"
 
-/* What is left of a span measured by another clock, should ours run slower. */
+/* Shorten a duration measured on a peer's clock, in case the local clock runs slower. */
 static int64_t less_drift(int64_t span_us)
 {
 	return span_us - span_us / DRIFT_DIVISOR;
 }
 
-/* A promise counts only from a follower of ours, in our term. */
+/* Record m's promise not to vote. m must be following this node in the current term. */
 static void take_promise(struct cluster *c, struct member *m,
                          const struct wire_heartbeat *heartbeat)
 {
@@ -34,7 +34,7 @@ static void take_verdict(struct cluster *c, const struct member *m,
 	    c->confirmation_term == heartbeat->term && c->confirmation_leader == m->head.raft_id;
 
 	if (heartbeat->lease_left_us == 0)
-		end = 0; /* the leader gave its lease up: so does who relied on it */
+		end = 0; /* the leader released its lease, which revokes this copy too */
 	else if (same && end < c->confirmation_end_us)
 		return;
 	c->confirmation_term = heartbeat->term;
@@ -48,7 +48,8 @@ void lease_take(struct cluster *c, struct member *m, const struct wire_heartbeat
 
 	if (!raft->started || !heartbeat->started || heartbeat->term != raft->term || m->untrusted)
 		return;
-	/* An echo from before this link may come from another process of ours. */
+	/* An echoed timestamp that predates this link may come from an earlier process of this
+	 * node. */
 	if (heartbeat->echo_us < m->linked_us || heartbeat->echo_us == 0)
 		return;
 	if (raft->role == ROLE_LEADER && heartbeat->role == ROLE_FOLLOWER &&
@@ -63,7 +64,7 @@ int64_t lease_promise_us(const struct cluster *c, const struct raft_view *raft,
                          const struct raft_voter *voter)
 {
 	if (voter->id == raft->self_id)
-		return LEASE_FOREVER_US; /* it leads: stepping down ends the lease first */
+		return LEASE_FOREVER_US; /* a leader ends its lease before it steps down */
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
@@ -106,6 +107,6 @@ int64_t lease_confirmed_until_us(const struct cluster *c, const struct raft_view
 void cluster_release_lease(struct cluster *c)
 {
 	c->released_term = c->term;
-	/* The hand-over that this is for gets its time first. */
+	/* Let the pending leadership transfer finish before attempting another. */
 	c->next_yield_us = c->now_us + YIELD_INTERVAL_US;
 }

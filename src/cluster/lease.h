@@ -1,16 +1,16 @@
-/* How long this node is confirmed: the leader's lease, a follower's verdict.
+/* The leader lease, and the copy of it that confirms each follower.
  *
- * The leader's heartbeat carries its send time; the answer echoes it with the follower's promise,
- * the time for which that follower will refuse every other candidate. The lease runs from the
- * SEND time over the needed-th best promise. A follower's verdict is the leader's lease,
- * counted from the follower's own echoed send time, never from arrival: a message can sit in
- * a buffer for seconds.
+ * The leader's heartbeat carries its send time. A follower echoes that time together with a
+ * promise: the duration for which it will not vote for another candidate. The lease lasts as long
+ * as a quorum of promises, each measured from the send time. A follower likewise measures the
+ * leader's remaining lease from its own echoed send time. Arrival times are never used, because a
+ * message can be buffered for seconds.
  *
- * Every other leader needs votes from a majority, so from somebody whose promise was counted;
- * the lease therefore ends before another leader can begin, by at least lease_guard_us.
+ * A new leader needs votes from a majority, which includes a voter whose promise was counted. The
+ * lease therefore expires at least lease_guard_us before another leader can be elected.
  *
- * What it is not: a licence to answer. Replies are confirmed by rounds (rounds.h); the lease
- * makes refusals punctual (architecture, section 2). */
+ * The lease does not authorize replies; confirmation rounds do (rounds.h). It only ensures that a
+ * node starts rejecting requests on time (architecture, section 2). */
 #ifndef CLUSTER_LEASE_H
 #define CLUSTER_LEASE_H
 
@@ -23,20 +23,24 @@ struct raft_view;
 struct raft_voter;
 struct wire_heartbeat;
 
-/* Never ends: the only voter needs nobody's promise. */
+/* Expiry time of a lease that never expires, such as that of a sole voter. */
 #define LEASE_FOREVER_US (INT64_MAX / 4)
 
-/* Learn from a heartbeat of m: its promise when we lead, its lease when it leads us. */
+/* Update the lease from a heartbeat sent by m. The leader records a follower's promise not to vote;
+ * a follower records its leader's remaining lease. Heartbeats from other terms are ignored. */
 void lease_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
 
-/* Leader: until when this voter will refuse every other candidate, as far as we know. */
+/* Return the monotonic time until which voter has promised not to vote for another candidate: 0 if
+ * it made no promise in this term, or LEASE_FOREVER_US for this node. Leader only. */
 int64_t lease_promise_us(const struct cluster *c, const struct raft_view *raft,
                          const struct raft_voter *voter);
 
-/* The leader's lease ends then; 0: there is none. */
+/* Return the monotonic time at which this node's leader lease expires, or 0 if it holds no
+ * lease. */
 int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft);
 
-/* This node is confirmed until then, by its own lease or by its leader's; 0: it is not. */
+/* Return the monotonic time until which this node is covered by a lease: its own if it is the
+ * leader, otherwise its leader's. Returns 0 if there is no lease. */
 int64_t lease_confirmed_until_us(const struct cluster *c, const struct raft_view *raft);
 
 #endif

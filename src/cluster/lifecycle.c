@@ -22,8 +22,9 @@ static const unsigned next_states[CLUSTER_STATES] = {
     [CLUSTER_STOPPED] = 0,
 };
 
-/* Who loses a member may lose the next one a moment later, and be the minority: what confirms the
- * leader now is as old as what was last heard. When it is over, a majority has said so again. */
+/* Return the time at which a degraded node can be sure that it is in the majority. The current
+ * lease rests on old heartbeats, and more members may be about to time out. If the node still
+ * serves after that lease has expired, a majority has renewed it. */
 static int64_t verdict_us(const struct cluster *c)
 {
 	const int64_t end_us = lease_confirmed_until_us(c, c->raft);
@@ -53,15 +54,15 @@ static void move(struct cluster *c, enum cluster_state next, const char *why)
 	c->served |= next == CLUSTER_SERVING || next == CLUSTER_DEGRADED;
 }
 
-/* --- Evidence ------------------------------------------------------------------------ */
+/* --- Transition conditions ------------------------------------------------------------------- */
 
 static bool confirmed(const struct cluster *c)
 {
 	return lease_confirmed_until_us(c, c->raft) > c->now_us && view_strict_enough(c, c->raft);
 }
 
-/* A follower has caught up when it applied what was committed at the leader at a confirmation
- * after syncing began. A leader has when an entry of its own term is committed. */
+/* A follower has caught up once it has applied a commit index that the leader reported after
+ * syncing began. A leader has caught up once an entry of its own term is committed. */
 static bool in_sync(struct cluster *c)
 {
 	const struct raft_view *raft = c->raft;
@@ -80,14 +81,14 @@ static bool in_sync(struct cluster *c)
 	return c->sync_known && raft->last_applied >= c->sync_index;
 }
 
-/* After a start the first confirmation needs time: promises that a restart made us forget
- * must run out, then an election. */
+/* Return the deadline for the first lease after startup. It allows for promises made before the
+ * restart to expire, followed by an election. */
 static int64_t patience_end_us(const struct cluster *c)
 {
 	return c->state_since_us + c->config.promise_max_us + 2 * c->config.detection_us;
 }
 
-/* --- One rule for each state: where does the evidence lead? -------------------------- */
+/* --- Transition function for each state ------------------------------------------------------ */
 
 static enum cluster_state serving_or_degraded(const struct cluster *c)
 {
@@ -101,8 +102,9 @@ static enum cluster_state from_forming(struct cluster *c)
 	return ready ? CLUSTER_SYNCING : CLUSTER_FORMING;
 }
 
-/* The first confirmation counts from a heartbeat that left before the log was opened, and may be
- * over before the second comes: that is a slow start, and no cut. */
+/* The first lease is measured from a heartbeat sent before the log was opened, and may expire
+ * before it is renewed. That indicates a slow start, not a partition, so do not fence during the
+ * grace period. */
 static enum cluster_state from_syncing(struct cluster *c)
 {
 	if (confirmed(c))
@@ -132,10 +134,10 @@ static enum cluster_state (*const rules[CLUSTER_STATES])(struct cluster *c) = {
     [CLUSTER_FENCED] = from_fenced,   [CLUSTER_STOPPED] = from_stopped,
 };
 
-/* --- The minority countdown ---------------------------------------------------------- */
+/* --- Minority shutdown countdown ------------------------------------------------------------- */
 
-/* A node that never served waits for a start period first: the first one up after a total
- * outage must not stop for being early. */
+/* If the node has never served, the countdown begins after the start period. Otherwise the first
+ * node to start after a full outage would shut down while waiting for the others. */
 int64_t lifecycle_countdown_end_us(const struct cluster *c)
 {
 	int64_t from = c->countdown_since_us;
@@ -181,7 +183,7 @@ static void count_down(struct cluster *c)
 		move(c, CLUSTER_STOPPED, "minority countdown is over and FORCE_SHUTDOWN is set");
 }
 
-/* --- Advancing ----------------------------------------------------------------------- */
+/* --- State machine driver -------------------------------------------------------------------- */
 
 static void remember_confirmation(struct cluster *c)
 {
@@ -216,7 +218,8 @@ void lifecycle_advance(struct cluster *c)
 	while (next != c->state) {
 		char why[STATUS_WHY_MAX];
 
-		assert(moves++ < CLUSTER_STATES); /* fenced -> syncing -> serving at most */
+		/* the longest chain is fenced -> syncing -> serving */
+		assert(moves++ < CLUSTER_STATES);
 		why_describe(c, c->raft, c->now_us, next, why);
 		move(c, next, why);
 		next = rules[c->state](c);

@@ -1,4 +1,5 @@
-/* The partition life cycle: the one place where the state changes. Drawing: cluster.h. */
+/* The node lifecycle state machine. All changes of cluster state happen here. See cluster.h for the
+ * diagram. */
 #ifndef CLUSTER_LIFECYCLE_H
 #define CLUSTER_LIFECYCLE_H
 
@@ -8,20 +9,25 @@
 
 struct member;
 
-/* Move as far as the evidence of this step allows; then the minority countdown. */
+/* Apply all state transitions that the current lease, reachability and Raft state allow, then
+ * update the minority shutdown countdown. */
 void lifecycle_advance(struct cluster *c);
 
-/* This node's disk is older than what m remembers of it: stop and start over as a new, empty
- * incarnation. */
+/* Handle a rollback of this node's disk: stop serving and emit CLUSTER_RESET, so that the node
+ * restarts empty with a new identity. boot and stored are the boot counter and log index that peer
+ * m last saw from this node. */
 void lifecycle_reset(struct cluster *c, const struct member *m, uint64_t boot, uint64_t stored);
 
-/* This process serves no more. */
+/* Enter the terminal state CLUSTER_STOPPED, in which the node serves no requests. reason is copied
+ * into the state change action. */
 void lifecycle_stop(struct cluster *c, const char *why);
 
-/* When the evidence of now leads to another state by time alone. */
+/* Return the monotonic time at which the state must next be evaluated: when the lease or the
+ * shutdown countdown expires, and at most IDLE_TICK_US from now. */
 int64_t lifecycle_deadline_us(const struct cluster *c);
 
-/* The end of the minority countdown; -1: none runs. */
+/* Return the monotonic time at which the shutdown countdown of a node in a minority partition
+ * expires, or -1 if it is not running. */
 int64_t lifecycle_countdown_end_us(const struct cluster *c);
 
 #endif

@@ -1,49 +1,66 @@
-/* The named limits of the cluster module, each with its reason. */
+/* Limits and timeouts of the cluster module. */
 #ifndef CLUSTER_LIMITS_H
 #define CLUSTER_LIMITS_H
 
 enum {
-	MEMBERS_MAX = 16,            /* nine voters plus standbys; the matrix is quadratic in it */
+	/* nine voters plus standbys; the reachability matrix grows quadratically */
+	MEMBERS_MAX = 16,
 	NODE_NAME_MAX = 256,         /* an Erlang node name is at most 255 bytes */
-	STATUS_WHY_MAX = 256,        /* one readable sentence */
-	ALARM_TEXT_MAX = 512,        /* what is wrong, a remedy, and the names of some members */
-	CLUSTER_MESSAGE_MAX = 16384, /* a founding record with 16 long names fits twice */
-	IDENTITY_FILE_MAX = 8192,    /* 16 members with the longest names fit */
+	STATUS_WHY_MAX = 256,        /* buffer size for a one-sentence reason */
+	ALARM_TEXT_MAX = 512,        /* fits a problem, its remedy and a few member names */
+	CLUSTER_MESSAGE_MAX = 16384, /* twice a bootstrap record with 16 long names */
+	IDENTITY_FILE_MAX = 8192,    /* fits 16 members with maximum-length names */
 
-	QUORUM_SIZE_MAX = 1000,     /* a typing error beyond any cluster this module can hold */
-	OUTBOX_ACTIONS_MAX = 256,   /* heartbeats, offers and alarms for 15 peers in one step */
-	OUTBOX_SENDS_MAX = 128,     /* of these: the rest stays free for what must not be lost */
-	OUTBOX_BYTES_MAX = 1 << 17, /* 15 founding records and 15 heartbeats, with room to spare */
+	QUORUM_SIZE_MAX = 1000,     /* a larger ERLMCP_QUORUM_SIZE must be a typo */
+	OUTBOX_ACTIONS_MAX = 256,   /* fits one step's messages and alarms for 15 peers */
+	/* the remaining slots are reserved for actions that cannot be dropped */
+	OUTBOX_SENDS_MAX = 128,
+	/* fits 15 bootstrap records and 15 heartbeats, with headroom */
+	OUTBOX_BYTES_MAX = 1 << 17,
 
-	CLOCK_DRIFT_DIVISOR = 2500,  /* two crystals of 200 ppm each, running apart */
-	DRIFT_DIVISOR = 100,         /* clocks may differ in rate by 1 %: far beyond any crystal */
-	IDLE_TICK_US = 100000,       /* a quiet node still looks around ten times a second */
-	PROCESS_GONE_US = 2000000,   /* silent for so long, a process counts as gone for its work */
-	OFFER_INTERVAL_US = 200000,  /* founding records, admissions and verdicts are repeated */
-	HELLO_INTERVAL_US = 500000,  /* expected names are compared while a member is empty */
-	CHANGE_INTERVAL_US = 100000, /* a membership change is asked for again this often */
-	YIELD_INTERVAL_US = 300000,  /* a hand-over succeeds or is aborted sooner than this */
-	YIELD_PATIENCE_US = 5000000, /* a cut this long is worth the pause of a hand-over */
-	SLOW_DISK_US = 200000, /* behind the others' disks: more than any pause of a sound one */
-	SLOW_DISK_PATIENCE_US = 2000000, /* one hiccup is not worth a hand-over */
-	SLOW_DISK_TOLD_US = 60000000,    /* for operators to see, though somebody else leads */
-	REFUSED_TOLD_US = 3000000,       /* refused members are tried some times a second */
-	REFUSED_SURE_US = 1000000,       /* ... and all of them within this */
-	YIELD_LAG = 256,                 /* entries that a follower applies within a moment */
-	NONMEMBERS_MAX = 4, /* strangers that are talked to at a time: joining is rare */
+	/* relative drift of two clocks that are each off by 200 ppm */
+	CLOCK_DRIFT_DIVISOR = 2500,
+	/* leases tolerate a 1% clock rate difference, far above real drift */
+	DRIFT_DIVISOR = 100,
+	IDLE_TICK_US = 100000,       /* maximum interval between steps on an idle node */
+	/* a process unreachable for this long is treated as failed */
+	PROCESS_GONE_US = 2000000,
+	OFFER_INTERVAL_US = 200000,  /* for bootstrap, admission and rejection messages */
+	/* seed lists are exchanged this often while a node is empty */
+	HELLO_INTERVAL_US = 500000,
+	CHANGE_INTERVAL_US = 100000, /* retry interval for a membership change */
+	/* a leadership transfer completes or aborts within this time */
+	YIELD_INTERVAL_US = 300000,
+	/* a partial partition this long justifies a leadership transfer */
+	YIELD_PATIENCE_US = 5000000,
+	/* lag behind the majority's disks that a healthy disk never reaches */
+	SLOW_DISK_US = 200000,
+	/* slowness must last this long to trigger a leadership transfer */
+	SLOW_DISK_PATIENCE_US = 2000000,
+	SLOW_DISK_TOLD_US = 60000000,    /* keeps the alarm visible after leadership has moved */
+	/* a connection rejection expires; retries occur several times a second */
+	REFUSED_TOLD_US = 3000000,
+	/* a connection to every member is attempted within this time */
+	REFUSED_SURE_US = 1000000,
+	YIELD_LAG = 256,                 /* a follower at most this many entries behind counts as caught up */
+	NONMEMBERS_MAX = 4, /* non-members tracked at a time; joins are rare */
 	NONMEMBER_FORGET_US =
-	    10000000,             /* a stranger that went is forgotten, a restart takes less */
-	VOTERS_FLOOR = 3,         /* fewer voters survive no failure */
-	ORDER_TEXT_MAX = 768,     /* an answer to an operator: arithmetic and warnings */
-	DISKS_LOST_US = 5000000,  /* a founding or an admission under way has long ended */
-	CLOCK_APART_US = 2000000, /* wall clocks: NTP keeps them within a fraction of a second */
-	CLOCK_JUMP_TOLD_US = 60000000, /* a jump is an alarm for so long */
-	ROUND_HEDGE_US = 2000,         /* several round trips within a data centre */
-	LEFT_BEHIND_US = 1000000,      /* entries are on their way for less, or do not come */
-	NOT_STORING_US = 5000000, /* a disk's pause, or a reserve that is there again by then */
-	DISAGREE_UNITS = 3,       /* promises: one ends, an election splits, one more */
-	PAUSED_US = 150000,       /* between steps: a node with time makes one each IDLE_TICK_US */
-	LATE_HEARTBEATS = 4,      /* a member silent for more heartbeats is told as late */
+	    10000000,             /* retention of a disconnected non-member; longer than a restart */
+	VOTERS_FLOOR = 3,         /* fewest voters that tolerate a failure */
+	/* reply to an operator command, with quorum counts and warnings */
+	ORDER_TEXT_MAX = 768,
+	/* delay before reporting lost disks; outlasts a bootstrap or admission */
+	DISKS_LOST_US = 5000000,
+	CLOCK_APART_US = 2000000, /* wall clock skew alarm threshold; NTP stays well below it */
+	CLOCK_JUMP_TOLD_US = 60000000, /* how long a clock jump alarm stays active */
+	/* wait before a round is sent to all members; several LAN round trips */
+	ROUND_HEDGE_US = 2000,
+	LEFT_BEHIND_US = 1000000,      /* entries missing for this long are not merely in transit */
+	NOT_STORING_US = 5000000, /* outlasts a transient disk pause or space shortage */
+	/* in promise durations: one to expire, one for a split vote, one more */
+	DISAGREE_UNITS = 3,
+	PAUSED_US = 150000,       /* a longer gap between steps is a stall; see IDLE_TICK_US */
+	LATE_HEARTBEATS = 4,      /* missed heartbeats after which a member is reported as late */
 	ROW_AGE_MAX_MS = 3600000, /* ages on the wire saturate at one hour */
 };
 

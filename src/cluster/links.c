@@ -31,8 +31,8 @@ static bool hears(const struct cluster *c, const struct member *to, const struct
 	       c->rows[to - c->members].edges[from - c->members].up;
 }
 
-/* The first by name of those before m that do not hear it, or that it does not hear: so all nodes
- * tell of the same pair, once. */
+/* Return the first running member, in name order, that sorts before m and is partitioned from it in
+ * either direction, or NULL. The ordering makes all nodes report the same pair, once. */
 static const struct member *find_cut(const struct cluster *c, const struct member *m)
 {
 	const struct member *first = NULL;

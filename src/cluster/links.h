@@ -1,5 +1,5 @@
-/* Members that are up, and between which the network is cut: each serves, or seems to be lost to
- * the other, and only who sees both can tell. */
+/* Detection of partial partitions, in which two running members cannot reach each other. Each
+ * appears down to the other, so only a node that reaches both can tell the difference. */
 #ifndef CLUSTER_LINKS_H
 #define CLUSTER_LINKS_H
 
@@ -9,12 +9,14 @@ struct cluster;
 struct member;
 struct raft_view;
 
-/* Raise or clear the alarm about each such pair. */
+/* Raise an alarm for running members that persistently cannot reach each other, and clear it once
+ * they can. */
 void links_compare(struct cluster *c);
 
-/* Not heard here, but by somebody whom this node hears. */
+/* Return true if another reachable peer reports receiving heartbeats from m. Returns false if m
+ * belongs to a different cluster. */
 bool links_heard_elsewhere(const struct cluster *c, const struct member *m);
-/* All members are up, and an alarm about two of them stands. */
+/* Return true if all members are up but an alarm reports a partition between two of them. */
 bool links_all_up(const struct cluster *c, const struct raft_view *raft);
 
 #endif

@@ -12,7 +12,7 @@
 #include "cluster/lifecycle.h"
 #include "cluster/view.h"
 
-/* --- The table ----------------------------------------------------------------------- */
+/* --- Member table ---------------------------------------------------------------------------- */
 
 static bool is_nonmember(const struct cluster *c, const struct member *m)
 {
@@ -23,7 +23,8 @@ static void tell(struct cluster *c, enum cluster_action_type type, const char *n
 {
 	struct cluster_action *action = outbox_add(&c->out, type);
 
-	action->peer = outbox_text(&c->out, name); /* the table's own text may go */
+	/* copied because the table entry may be removed */
+	action->peer = outbox_text(&c->out, name);
 }
 
 static void forget(struct cluster *c, struct member *m)
@@ -33,8 +34,8 @@ static void forget(struct cluster *c, struct member *m)
 	view_remove(c, m);
 }
 
-/* A member of the configuration needs a place: a non-member gives his, else a name that this node
- * expected once and that belongs here no more. */
+/* Free a slot for a configured member if the table is full. Evict a non-member if possible,
+ * otherwise a seed node that is no longer in the configuration. */
 static void make_room(struct cluster *c)
 {
 	struct member *victim = NULL;
@@ -83,7 +84,7 @@ static size_t count_nonmembers(const struct cluster *c)
 
 void nonmembers_meet(struct cluster *c, const char *name)
 {
-	/* The last place is kept for a member. */
+	/* Reserve the last slot for a member. */
 	if (count_nonmembers(c) >= NONMEMBERS_MAX || c->n_members + 1 >= MEMBERS_MAX)
 		return;
 	add(c, name);
@@ -102,7 +103,7 @@ void nonmembers_take_roster(struct cluster *c, struct member *m, const struct wi
 	}
 }
 
-/* --- What non-members are told ------------------------------------------------------------ */
+/* --- Join messages --------------------------------------------------------------------------- */
 
 void nonmembers_say_roster(struct cluster *c, const struct member *m)
 {
@@ -125,7 +126,7 @@ static void say_petition(struct cluster *c, const struct member *m)
 	message_send(c, m);
 }
 
-/* Together with the hello, and as often. */
+/* Send m the member list or a membership request, on the same schedule as the hello. */
 static void talk(struct cluster *c, const struct member *m)
 {
 	const bool empty = c->identity.state == IDENTITY_EMPTY;
@@ -170,7 +171,7 @@ void nonmembers_advance(struct cluster *c)
 	}
 }
 
-/* --- Removed ------------------------------------------------------------------------- */
+/* --- Removal notices ------------------------------------------------------------------------- */
 
 void nonmembers_tell_removed(struct cluster *c, struct member *m)
 {

@@ -1,8 +1,9 @@
-/* Nodes that are no members: they ask to become one, or do not know yet that they are none.
+/* Handling of non-members: nodes that want to join, or have not yet learned of their removal.
  *
- * Whoever proves the cookie and takes this node for a member is talked to, so that an operator
- * can see and admit it; nothing that it says counts. An empty one is told who the members are,
- * so that it reaches all of them; one that was removed is told so by the leader, and stops. */
+ * A node that authenticates with the cookie and sends cluster messages is tracked so that an
+ * operator can see and admit it, but it does not count toward any decision. An empty node is sent
+ * the member list so that it can connect to all members. A removed node is notified by the leader
+ * and stops. */
 #ifndef CLUSTER_NONMEMBERS_H
 #define CLUSTER_NONMEMBERS_H
 
@@ -11,28 +12,39 @@ struct member;
 struct wire_removed;
 struct wire_roster;
 
-/* A node that is not in the table spoke to us as to a member. */
+/* Add an unknown node that sent a cluster message to the member table as a non-member. Does nothing
+ * if the non-member limit is reached or the table is nearly full. */
 void nonmembers_meet(struct cluster *c, const char *name);
 
+/* On an empty node: handle the member list sent by m. If it contains one of this node's seeds, add
+ * the listed nodes to the member table. */
 void nonmembers_take_roster(struct cluster *c, struct member *m, const struct wire_roster *roster);
+
+/* Handle a removal notice from leader m. Stops this node if the notice names its Raft ID. */
 void nonmembers_take_removed(struct cluster *c, struct member *m,
                              const struct wire_removed *removed);
 
-/* Forget who went, and add the members that the newest configuration names. Both move members in
- * the table, to which actions point: only at the start of a step. */
+/* Drop non-members that have been disconnected for NONMEMBER_TTL_US. Call only at the start of a
+ * step: it moves member table entries, to which queued actions point. */
 void nonmembers_forget(struct cluster *c);
+
+/* Add missing members of the latest Raft configuration to the member table, evicting non-members if
+ * it is full. Call only at the start of a step: it moves entries to which queued actions point. */
 void nonmembers_follow_config(struct cluster *c);
 
-/* Tell m, which is empty, who the members are. */
+/* Send the list of reachable members to m, a node that has not joined a cluster yet. */
 void nonmembers_say_roster(struct cluster *c, const struct member *m);
 
-/* Tell empty ones who is here; petition when this node was started to join. */
+/* Send the periodic join messages. A member sends the member list to empty nodes; an empty node
+ * configured to join sends membership requests. */
 void nonmembers_advance(struct cluster *c);
 
-/* Forget those that are not linked now. Also only at the start of a step. */
+/* Drop all disconnected non-members immediately. Call only at the start of a step, like
+ * nonmembers_expire(). */
 void nonmembers_forget_all(struct cluster *c);
 
-/* Leader: m was a member once and is none now. */
+/* Notify former member m that it was removed, at most once per RESEND_INTERVAL_US. Leader only; the
+ * configuration must be committed. */
 void nonmembers_tell_removed(struct cluster *c, struct member *m);
 
 #endif

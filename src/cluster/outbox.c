@@ -13,7 +13,7 @@ struct cluster_action *outbox_add(struct outbox *o, enum cluster_action_type typ
 {
 	struct cluster_action *action;
 
-	/* Sends stop at OUTBOX_SENDS_MAX: nothing else comes in such numbers. */
+	/* Sends are capped at OUTBOX_SENDS_MAX, and other actions are too few to fill the rest. */
 	assert(o->n < OUTBOX_ACTIONS_MAX);
 	action = &o->items[o->n++];
 	memset(action, 0, sizeof *action);
@@ -25,7 +25,7 @@ void outbox_send(struct outbox *o, const char *peer, const uint8_t *bytes, size_
 {
 	struct cluster_action *action;
 
-	/* Half of the bytes stays free for texts. */
+	/* Reserve half of the buffer for strings. */
 	if (o->n >= OUTBOX_SENDS_MAX || len > OUTBOX_BYTES_MAX / 2 ||
 	    o->used > OUTBOX_BYTES_MAX / 2 - len)
 		return;

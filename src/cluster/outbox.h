@@ -1,7 +1,8 @@
-/* What one step wants done: actions, and the texts and bytes that they point to.
+/* The actions produced by one step of the cluster state machine, and the strings and messages they
+ * point to.
  *
- * Fixed storage, so that a step can neither fail nor leak. When it is full, sends are left
- * out (every message is repeated anyway); what must not be lost has room of its own. */
+ * Storage is fixed, so a step can neither fail nor leak. When it fills up, sends are dropped, which
+ * is safe because every message is retransmitted. Space is reserved for all other actions. */
 #ifndef CLUSTER_OUTBOX_H
 #define CLUSTER_OUTBOX_H
 
@@ -13,21 +14,25 @@
 #include "cluster/limits.h"
 
 struct outbox {
-	size_t n;                                        /* actions */
-	size_t used;                                     /* of bytes[] */
-	struct cluster_action items[OUTBOX_ACTIONS_MAX]; /* in the order of doing */
-	uint8_t bytes[OUTBOX_BYTES_MAX];                 /* texts and messages */
+	size_t n;                                        /* number of queued actions */
+	size_t used;                                     /* bytes in use in bytes[] */
+	struct cluster_action items[OUTBOX_ACTIONS_MAX]; /* in execution order */
+	uint8_t bytes[OUTBOX_BYTES_MAX];                 /* storage for strings and messages */
 };
 
+/* Discard all queued actions and invalidate the strings and messages they point to. */
 void outbox_reset(struct outbox *o);
 
-/* A zeroed action of this type for the caller to fill. */
+/* Append a zeroed action of the given type and return it for the caller to fill in. Asserts that
+ * the outbox is not full. */
 struct cluster_action *outbox_add(struct outbox *o, enum cluster_action_type type);
 
-/* Send a copy of bytes to peer (borrowed until the next reset). */
+/* Queue a copy of a message for peer, or drop it if the outbox is full. The peer name is not copied
+ * and must stay valid until outbox_reset(). */
 void outbox_send(struct outbox *o, const char *peer, const uint8_t *bytes, size_t len);
 
-/* A copy of text that lives until the next reset. */
+/* Copy text into the outbox and return the copy, which is valid until outbox_reset(). text must fit
+ * in ALARM_TEXT_MAX bytes. */
 const char *outbox_text(struct outbox *o, const char *text);
 
 #endif

@@ -10,11 +10,11 @@
 #include "cluster/quorum.h"
 #include "cluster/view.h"
 
-/* What a plan's rules look at. */
+/* Inputs and output for computing the next step of a membership plan. */
 struct planning {
 	const struct cluster *c;
 	const struct raft_view *raft;
-	const struct raft_voter *subject; /* NULL: not in the configuration */
+	const struct raft_voter *subject; /* NULL if not in the configuration */
 	const struct raft_voter *other;
 	const char *subject_name;
 	const char *other_name;
@@ -36,8 +36,8 @@ static void take(struct planning *p, enum plan_step_type type, uint64_t raft_id,
 	va_end(args);
 }
 
-/* A voter that counts as up, but was silent for some heartbeats: it may be dying just now. NULL:
- * all gave a sign of life. */
+/* Return a voter other than removed_id that still counts as up but has missed several heartbeats
+ * and may be failing, or NULL. */
 static const struct member *silent_voter(const struct planning *p, uint64_t less)
 {
 	for (size_t i = 0; i < p->c->n_members; i++) {
@@ -52,7 +52,8 @@ static const struct member *silent_voter(const struct planning *p, uint64_t less
 	return NULL;
 }
 
-/* False: the step has to wait, and says so. */
+/* Return true if a quorum remains up after removing and adding the given voters (0 for none).
+ * Otherwise set a STEP_WAIT with the reason. */
 static bool enough(struct planning *p, uint64_t less, uint64_t more)
 {
 	const struct sums s = sums_after(p->c, p->raft, less, more);
@@ -69,7 +70,7 @@ static bool enough(struct planning *p, uint64_t less, uint64_t more)
 	return false;
 }
 
-/* True when the subject is a member that gets the log; else the step that brings it there. */
+/* Return true if the subject already receives the log. Otherwise set the next step toward that. */
 static bool is_learner(struct planning *p)
 {
 	const struct member *m = sums_member(p->c, p->raft->plan.subject);
@@ -87,8 +88,8 @@ static bool is_learner(struct planning *p)
 	return false;
 }
 
-/* libraft lets nobody do anything else while it awaits that somebody catches up, so a promotion
- * begins only when it ends soon. */
+/* Return true if the subject has nearly caught up; otherwise set a STEP_WAIT. libraft blocks other
+ * changes during a promotion, so start one only if it will finish quickly. */
 static bool keeps_up(struct planning *p)
 {
 	const struct member *m = sums_member(p->c, p->subject->id);
@@ -102,7 +103,7 @@ static bool keeps_up(struct planning *p)
 	return false;
 }
 
-/* True when the subject votes; else the step that brings it there. */
+/* Return true if the subject is already a voter. Otherwise set the next step toward that. */
 static bool is_voter(struct planning *p)
 {
 	if (!is_learner(p))
@@ -116,7 +117,8 @@ static bool is_voter(struct planning *p)
 	return false;
 }
 
-/* Whoever is to go must not lead. */
+/* If target is the leader, set a STEP_TRANSFER and return true. A leader must step down before it
+ * is removed or demoted. */
 static bool leads(struct planning *p, const struct raft_voter *who)
 {
 	if (who->id != p->raft->leader_id)
@@ -137,7 +139,7 @@ static void demote_it(struct planning *p, const struct raft_voter *who)
 		take(p, STEP_DEMOTE, who->id, "%.100s becomes a standby", who->name);
 }
 
-/* --- One rule for each kind ---------------------------------------------------------- */
+/* --- Next step for each kind of plan --------------------------------------------------------- */
 
 static void next_join(struct planning *p)
 {
@@ -188,7 +190,8 @@ static void next_leave(struct planning *p)
 		remove_it(p, p->subject);
 }
 
-/* Nobody ordered this: it gives way to whatever happens meanwhile. */
+/* A takeover is automatic, so it is abandoned if the voter returns or the standby fails before the
+ * promotion. */
 static void next_takeover(struct planning *p)
 {
 	bool away = p->other != NULL && p->other->voter && !sums_is_up(p->c, p->raft, p->other->id);
@@ -241,7 +244,7 @@ void plan_next(const struct cluster *c, const struct raft_view *raft, struct pla
 void plan_describe(const struct cluster *c, const struct raft_view *raft,
                    const struct raft_plan *plan, char ret[STATUS_WHY_MAX])
 {
-	/* In front of the subject, behind it, and whether the other one comes last. */
+	/* Text before and after the subject's name, and whether the other member's name follows. */
 	static const struct {
 		const char *before;
 		const char *behind;

@@ -1,9 +1,9 @@
-/* A change of the members, step by step: what comes next, and why it waits.
+/* Membership plans: determines the next step of a membership change, or why it must wait.
  *
- * Every step is derived from the configuration alone, which holds the plan itself, too. So a
- * new leader goes on where the old one ended, and each step is taken once: a learner first,
- * a vote when it has caught up, and only then does somebody else go. A step that would leave
- * too few voters up waits (doc/decisions/0007-members.md). */
+ * Each step is derived from the Raft configuration, which also stores the plan. A new leader
+ * therefore resumes where the old one stopped, and each step runs once. A node is added as a
+ * learner and promoted when it has caught up; only then is another removed. A step that would leave
+ * too few voters up is delayed (doc/decisions/0007-members.md). */
 #ifndef CLUSTER_PLAN_H
 #define CLUSTER_PLAN_H
 
@@ -12,25 +12,27 @@
 #include "cluster/cluster.h"
 
 enum plan_step_type {
-	STEP_WAIT,    /* for what text says */
-	STEP_ADMIT,   /* raft_id as a learner */
-	STEP_PROMOTE, /* raft_id */
-	STEP_DEMOTE,  /* raft_id */
-	STEP_EXPEL,   /* raft_id */
-	STEP_YIELD,   /* this leader is the one to go: somebody else leads on */
-	STEP_END,     /* of the plan: text says what came of it */
+	STEP_WAIT,    /* blocked; text gives the reason */
+	STEP_ADMIT,   /* add raft_id as a learner */
+	STEP_PROMOTE, /* make raft_id a voter */
+	STEP_DEMOTE,  /* make raft_id a standby */
+	STEP_EXPEL,   /* remove raft_id from the configuration */
+	STEP_YIELD,   /* transfer leadership, because the leader is being removed or demoted */
+	STEP_END,     /* the plan is finished; text gives the outcome */
 };
 
+/* The next step of a membership change, the member it affects and a description for operators. */
 struct plan_step {
 	enum plan_step_type type;
 	uint64_t raft_id;
 	char text[STATUS_WHY_MAX];
 };
 
-/* The next step of the plan that the configuration holds. Any node may ask; leaders act. */
+/* Compute the next step of the membership change in raft->plan, which must exist. Any node may call
+ * this, but only the leader executes the step. */
 void plan_next(const struct cluster *c, const struct raft_view *raft, struct plan_step *ret);
 
-/* "replace erlmcp@c by erlmcp@d" */
+/* Write a description of a membership plan to ret, such as "erlmcp@d replaces erlmcp@c". */
 void plan_describe(const struct cluster *c, const struct raft_view *raft,
                    const struct raft_plan *plan, char ret[STATUS_WHY_MAX]);
 

@@ -25,7 +25,8 @@ void plan_name_write(const struct raft_plan *plan, char ret[PLAN_NAME_MAX])
 
 static const char digits_of[] = "0123456789abcdef";
 
-/* Hexadecimal digits up to `end`; false when there are none or too many. */
+/* Parse 1 to 16 hexadecimal digits terminated by end, advancing *pos. Returns false on invalid
+ * input. */
 static bool take_number(const char **at, char end, uint64_t *ret)
 {
 	uint64_t number = 0;

@@ -1,5 +1,5 @@
-/* A plan as the name of its entry in the configuration: "=kind.subject.other", numbers in
- * hexadecimal. No node can have such a name: there is no '@' in it. */
+/* Encoding of a membership plan as the name of a Raft configuration entry: "=kind.subject.other",
+ * with hexadecimal IDs. It contains no '@', so it cannot collide with a node name. */
 #ifndef CLUSTER_PLAN_NAME_H
 #define CLUSTER_PLAN_NAME_H
 
@@ -7,15 +7,18 @@
 
 #include "cluster/raft_view.h"
 
-enum { PLAN_NAME_MAX = 64 }; /* the longest kind and two numbers of 16 digits */
+enum { PLAN_NAME_MAX = 64 }; /* fits the longest kind and two 16-digit IDs */
 
-/* The kind in a word, as it is written and shown. */
+/* Return the static name of a membership plan kind, such as "join", used for encoding and
+ * display. */
 const char *plan_kind_name(enum plan_kind kind);
 
+/* Encode a membership plan as "=kind.subject.other" for storage in the Raft configuration. */
 void plan_name_write(const struct raft_plan *plan, char ret[PLAN_NAME_MAX]);
 
-/* False, and nothing changed, when the name is not that of a plan. The id is not part of it. A
- * plan of a kind that a later version knows is one of PLAN_NONE. */
+/* Parse a Raft configuration entry name of the form "=kind.subject.other" into *ret. Returns false,
+ * leaving *ret unchanged, if it is not a plan. ret->id is set to 0, and a kind from a newer release
+ * becomes PLAN_NONE. */
 bool plan_name_read(const char *name, struct raft_plan *ret);
 
 #endif

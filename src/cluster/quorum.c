@@ -11,7 +11,7 @@ unsigned quorum_needed(unsigned quorum_size, size_t n_voters)
 	return configured > majority ? configured : majority;
 }
 
-/* Insertion sort, greatest first: n is at most MEMBERS_MAX. */
+/* Insertion sort is sufficient because n is at most MEMBERS_MAX. */
 static void sort_descending(int64_t *values, size_t n)
 {
 	for (size_t i = 1; i < n; i++) {

@@ -1,18 +1,19 @@
-/* The arithmetic of majorities, in one place.
+/* Quorum calculations.
  *
- * Majorities are counted over the voters of the newest configuration in the log; learners
- * never count. ERLMCP_QUORUM_SIZE can only make a node stricter (architecture, section 3). */
+ * A majority is counted over the voters of the latest configuration in the log; learners never
+ * count. ERLMCP_QUORUM_SIZE can only raise the requirement (architecture, section 3). */
 #ifndef CLUSTER_QUORUM_H
 #define CLUSTER_QUORUM_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Members needed to serve: max(floor(quorum_size / 2) + 1, majority of n_voters). */
+/* Return the number of voters required to serve requests: a majority of n_voters or of quorum_size
+ * (ERLMCP_QUORUM_SIZE, nonzero), whichever is larger. */
 unsigned quorum_needed(unsigned quorum_size, size_t n_voters);
 
-/* The greatest value that at least `needed` of the n values reach; `none` when n < needed.
- * Sorts values in place. */
+/* Return the largest value that at least `needed` of the n values have reached, or fallback if n <
+ * needed. Sorts values in place, in descending order. */
 int64_t quorum_reached(int64_t *values, size_t n, unsigned needed, int64_t none);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the rest of the node may know of consensus: a sample, plain data, no libraft types. */
+/* The Raft state exposed to the rest of the node, as plain data without libraft types. */
 #ifndef CLUSTER_RAFT_VIEW_H
 #define CLUSTER_RAFT_VIEW_H
 
@@ -10,60 +10,66 @@
 
 enum raft_role { ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER };
 
+/* One member of the Raft configuration, voting or not. */
 struct raft_voter {
 	uint64_t id;              /* random per incarnation, never 0 */
 	char name[NODE_NAME_MAX]; /* node name without the incarnation */
-	bool voter;               /* false: learner */
-	bool spare;               /* a learner that gets no log yet: its adding was cut short */
-	uint64_t match;           /* leader only: highest entry known to be stored there; else 0 */
+	bool voter;               /* false for a learner or standby */
+	/* a learner that receives no log entries yet because adding it was interrupted */
+	bool spare;
+	uint64_t match;           /* on the leader: highest index known to be stored on it; otherwise 0 */
 };
 
-/* A change of the members in several steps. The record of it is an entry of the configuration,
- * so that every later leader goes on with it: doc/decisions/0007-members.md. */
+/* Kinds of multi-step membership change. The plan is stored as an entry of the Raft configuration
+ * so that a new leader can resume it (doc/decisions/0007-members.md). */
 enum plan_kind {
 	PLAN_NONE,
-	PLAN_JOIN,     /* subject becomes a member and votes */
-	PLAN_STANDBY,  /* subject becomes a member that does not vote */
-	PLAN_REPLACE,  /* subject takes the place of other, who is removed */
-	PLAN_PROMOTE,  /* subject, a standby, votes from now on */
-	PLAN_DEMOTE,   /* subject, a voter, becomes a standby */
-	PLAN_LEAVE,    /* subject is removed */
-	PLAN_TAKEOVER, /* subject, a standby, votes instead of other, who is away */
+	PLAN_JOIN,     /* add subject as a voter */
+	PLAN_STANDBY,  /* add subject as a non-voting standby */
+	PLAN_REPLACE,  /* add subject in the role of other, then remove other */
+	PLAN_PROMOTE,  /* promote subject from standby to voter */
+	PLAN_DEMOTE,   /* demote subject from voter to standby */
+	PLAN_LEAVE,    /* remove subject */
+	PLAN_TAKEOVER, /* promote standby subject, then demote the unreachable voter other */
 	PLAN_KINDS
 };
 
+/* A multi-step membership change, as recorded in the Raft configuration. */
 struct raft_plan {
-	enum plan_kind kind; /* PLAN_NONE: no change is under way */
-	uint64_t id;         /* of its entry in the configuration */
-	uint64_t subject;    /* incarnation */
-	uint64_t other;      /* incarnation; 0: none */
+	enum plan_kind kind; /* PLAN_NONE if no change is in progress */
+	uint64_t id;         /* ID of the configuration entry that stores the plan */
+	uint64_t subject;    /* Raft ID of the member being added, changed or removed */
+	uint64_t other;      /* Raft ID of the member being replaced, or 0 */
 };
 
+/* A point-in-time copy of this node's Raft state, filled by consensus_view(). */
 struct raft_view {
-	bool started; /* libraft runs; all else is zero until then */
+	bool started; /* libraft is running; otherwise all other fields are zero */
 	enum raft_role role;
 	uint64_t self_id;
-	uint64_t leader_id; /* 0: none known */
+	uint64_t leader_id; /* 0 if no leader is known */
 	uint64_t term;
-	uint64_t voted_for;   /* in this term; 0: nobody */
-	uint64_t commit;      /* highest entry known to be committed */
-	uint64_t last_stored; /* highest entry on this node's disk */
+	uint64_t voted_for;   /* candidate voted for in this term, or 0 */
+	uint64_t commit;      /* highest index known to be committed */
+	uint64_t last_stored; /* highest index stored on this node's disk */
 	uint64_t last_applied;
-	bool disk_short;        /* this node's disk has no space in reserve */
-	bool disk_hangs;        /* ... and does not answer at all */
-	bool term_committed;    /* leader: an entry of its own term is committed */
-	bool transferring;      /* leader: leadership is being handed over */
-	int64_t promise_us;     /* follower with a leader: for how long it will still refuse to vote
-	                           for anybody else, from libraft's own timer; else 0. Within a term it
-	                           never ends earlier than a sample given before said */
-	int64_t election_us;    /* election timeout in force (lower bound of the randomized one) */
-	uint32_t state_version; /* of the replicated state, as applied here */
+	bool disk_short;        /* this node's disk space reserve is exhausted */
+	bool disk_hangs;        /* this node's disk is unresponsive */
+	bool term_committed;    /* on the leader: an entry of the current term is committed */
+	bool transferring;      /* on the leader: a leadership transfer is in progress */
+	/* On a follower with a leader: the remaining time for which it will not vote for another
+	 * candidate, from libraft's timer; otherwise 0. Within a term, the expiry never moves
+	 * earlier. */
+	int64_t promise_us;
+	/* current election timeout, before randomization (its lower bound) */
+	int64_t election_us;
+	uint32_t state_version; /* version of the replicated state applied on this node */
 	size_t n_voters;        /* entries in members[] that are voters */
 	size_t n_members;
-	bool config_committed; /* the newest configuration is known to be committed */
-	struct raft_plan plan; /* the change that that configuration records */
+	bool config_committed; /* the latest configuration is known to be committed */
+	struct raft_plan plan; /* membership change recorded in the latest configuration */
 	struct raft_voter
-	    members[MEMBERS_MAX]; /* newest configuration in the log; last: see consensus_view() */
+	    members[MEMBERS_MAX]; /* latest configuration in the log; must be the last field, see consensus_view() */
 };
 
 #endif

@@ -23,7 +23,8 @@ enum node_refusal refused_is(const struct member *m, int64_t now_us)
 	return m->linked || now_us - m->refused_us >= REFUSED_TOLD_US ? REFUSAL_NONE : m->refusal;
 }
 
-/* Each step asks, and nearly never is there anybody. */
+/* Fast check for any recorded rejection or related alarm. It runs on every step and is almost
+ * always false. */
 static bool is_any_refused(const struct cluster *c)
 {
 	const unsigned alarms = 1U << ALARM_COOKIE | 1U << ALARM_NAME;
@@ -35,7 +36,8 @@ static bool is_any_refused(const struct cluster *c)
 	return false;
 }
 
-/* By name: who is refused does not say which incarnation it is. */
+/* Return true if m is a voter or, before bootstrap, an expected member. Matches by name because a
+ * rejected peer never sends its Raft ID. */
 static bool has_a_say(const struct raft_view *raft, const struct member *m)
 {
 	const struct raft_voter *configured = config_by_name(raft, m->name);
@@ -65,18 +67,20 @@ enum node_refusal refused_majority(const struct cluster *c, const struct raft_vi
 	return REFUSAL_NONE;
 }
 
-/* For long enough that all others had their turn to be tried. */
+/* Return true if m has been rejected for this reason long enough that all other members have been
+ * tried too. */
 static bool is_sure(const struct cluster *c, const struct member *m, enum node_refusal why)
 {
 	return view_wanted(c->raft, m) && refused_is(m, c->now_us) == why &&
 	       c->now_us - m->refused_since_us >= REFUSED_SURE_US;
 }
 
-/* How many nodes have this one's cookie, and how many have others. */
+/* The number of nodes that share this node's cookie, and the number that do not. */
 struct parties {
 	unsigned ours;
 	unsigned others;
-	bool sure; /* of one of these at least: the rest is counted from its first refusal on */
+	/* at least one mismatch is persistent; the rest count from their first rejection */
+	bool sure;
 };
 
 static struct parties count(const struct cluster *c)
@@ -101,7 +105,8 @@ static void raise_cookie(struct cluster *c, struct member *m)
 	            m->name);
 }
 
-/* Both sides say the same. */
+/* Raise the cookie alarm when neither group is larger. The names are sorted so that both sides
+ * report the same text. */
 static void raise_tie(struct cluster *c, struct member *m)
 {
 	const char *self = c->config.self;
@@ -137,7 +142,8 @@ static void judge_cookies(struct cluster *c)
 		alarm_clear(c, self, ALARM_COOKIE);
 }
 
-/* The others are connected to a node of this one's name. */
+/* Raise the duplicate-name alarm if a peer is connected to another node with this node's name;
+ * otherwise clear it. */
 static void judge_name(struct cluster *c)
 {
 	struct member *self = cluster_self(c);

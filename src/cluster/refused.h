@@ -1,7 +1,8 @@
-/* Members that are reached, and refuse this node, or are refused: they run, and are no less away.
+/* Tracking of members that are running but cannot connect, because one side rejects the handshake
+ * (wrong cookie or duplicate name).
  *
- * Such a refusal looks like a cut, and does not heal by itself. Both sides learn of it; who has to
- * change is told by numbers: of the nodes with different cookies the smaller party is wrong. */
+ * A rejection looks like a partition but does not heal on its own. Both sides observe it. When
+ * cookies differ, the smaller group is reported as misconfigured. */
 #ifndef CLUSTER_REFUSED_H
 #define CLUSTER_REFUSED_H
 
@@ -11,17 +12,20 @@
 
 struct member;
 
-/* m was reached just now, and one of us refuses the other. */
+/* Record that a handshake with m was just rejected, by either side, for the given reason. */
 void refused_note(struct cluster *c, struct member *m, enum node_refusal why);
 
-/* It is so now; REFUSAL_NONE: it is connected, or was not reached lately. */
+/* Return why connections with m are being rejected, or REFUSAL_NONE if m is connected or there was
+ * no rejection within REJECTION_TTL_US. */
 enum node_refusal refused_is(const struct member *m, int64_t now_us);
 
-/* Too few members are in sight to serve, and there would be enough but for this. */
+/* If this node lacks a quorum only because connections are being rejected, return the reason for
+ * those rejections. Otherwise return REFUSAL_NONE. */
 enum node_refusal refused_majority(const struct cluster *c, const struct raft_view *raft,
                                    int64_t now_us);
 
-/* Raise or clear the alarms. */
+/* Raise or clear the wrong-cookie and duplicate-name alarms, based on recent handshake
+ * rejections. */
 void refused_advance(struct cluster *c);
 
 #endif

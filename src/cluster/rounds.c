@@ -29,7 +29,7 @@ void rounds_take(struct cluster *c, struct member *m, const struct wire_heartbea
 void rounds_open(struct cluster *c)
 {
 	assert(c->raft->role == ROLE_LEADER);
-	/* What an ended leadership left open is never confirmed. */
+	/* Rounds left pending in an earlier term are never confirmed. */
 	if (c->round_term != c->raft->term)
 		c->confirmed_round = c->round;
 	c->round_term = c->raft->term;
@@ -53,7 +53,8 @@ void rounds_hedge(struct cluster *c)
 	}
 }
 
-/* Who was not needed for this round is not asked for the next, where rounds are quick. */
+/* While rounds complete quickly, skip in the next round the members that were not needed for this
+ * one. */
 static void spare(struct cluster *c)
 {
 	const bool quick = c->hedge_us != 0;
@@ -82,7 +83,7 @@ uint64_t rounds_carried(const struct cluster *c, const struct raft_view *raft)
 	return 0;
 }
 
-/* The newest round of this term that the voter has answered. */
+/* Return the latest round that voter has acknowledged in this term, or 0. */
 static int64_t answered(const struct cluster *c, const struct raft_voter *voter)
 {
 	if (voter->id == c->raft->self_id)
@@ -91,7 +92,7 @@ static int64_t answered(const struct cluster *c, const struct raft_voter *voter)
 		const struct member *m = &c->members[i];
 
 		if (m->ack_id == voter->id && m->ack_term == c->raft->term && !m->untrusted)
-			/* A number that we never opened is no answer. */
+			/* Ignore an acknowledgment of a round that was never started. */
 			return m->ack_round <= c->round ? (int64_t)m->ack_round : 0;
 	}
 	return 0;

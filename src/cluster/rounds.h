@@ -1,10 +1,11 @@
-/* Confirmation rounds: "am I still your leader in this term?", asked once for a whole batch.
+/* Confirmation rounds: the leader verifies that it still leads, once for a whole batch of replies
+ * (Raft thesis, 6.4).
  *
- * A round is a number that grows. The leader's heartbeats carry the newest; a follower's heartbeats
- * repeat the newest heard from the leader that it follows, in its present term. When `needed`
- * voters (the leader included) have repeated a number, then the leader was still the leader
- * after the round was opened: every reply that waited for the round may leave. No clock takes
- * part (architecture, section 2). */
+ * Rounds have increasing numbers. The leader's heartbeats carry the latest number, and each
+ * follower echoes the latest one received from its leader in the current term. Once a quorum,
+ * including the leader, has echoed a number, the leader is known to have led after that round
+ * started, and all replies waiting for it can be sent. Correctness does not depend on clocks
+ * (architecture, section 2). */
 #ifndef CLUSTER_ROUNDS_H
 #define CLUSTER_ROUNDS_H
 
@@ -15,20 +16,25 @@ struct member;
 struct raft_view;
 struct wire_heartbeat;
 
-/* Learn from a heartbeat of m: an answer when we lead, the leader's newest round when it does. */
+/* Process the confirmation round number in a heartbeat from m. The leader records it as an
+ * acknowledgment; a follower saves its leader's number in order to echo it. */
 void rounds_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
 
-/* Leader only: begin the next round. Those are asked at once who confirmed the last one; all, if
- * that took ROUND_HEDGE_US or more. */
+/* Start a new leadership confirmation round. Heartbeats go immediately to the members that
+ * confirmed the previous round, or to all members if that round took ROUND_HEDGE_US or longer.
+ * Leader only. */
 void rounds_open(struct cluster *c);
 
-/* Ask the rest when no round was confirmed for ROUND_HEDGE_US (a hedged request). */
+/* If no round has been confirmed for ROUND_HEDGE_US, schedule heartbeats to the members that
+ * rounds_start() skipped (a hedged request). */
 void rounds_hedge(struct cluster *c);
 
-/* The number that our heartbeats carry now: opened by us, or heard from the leader; 0: none. */
+/* Return the confirmation round number for outgoing heartbeats: the latest started by this leader,
+ * or received by this follower, in the current term. Returns 0 if there is none. */
 uint64_t rounds_carried(const struct cluster *c, const struct raft_view *raft);
 
-/* Emit CLUSTER_CONFIRMED when newer rounds of the present term were confirmed. */
+/* Emit CLUSTER_CONFIRMED if a quorum has acknowledged a new confirmation round in the current term.
+ * Does nothing unless this node is the leader. */
 void rounds_confirm(struct cluster *c);
 
 #endif

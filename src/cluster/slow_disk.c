@@ -10,7 +10,7 @@ void slow_disk_init(struct slow_disk *s)
 	s->slow_since_us = -1;
 }
 
-/* What was waited for is on the disk. True: that took long. */
+/* End the measurement now that the tracked entry is stored. Returns true if the write was slow. */
 static bool arrived(struct slow_disk *s, int64_t now_us)
 {
 	const bool slow = now_us - s->since_us >= SLOW_DISK_US;
@@ -24,8 +24,8 @@ static bool arrived(struct slow_disk *s, int64_t now_us)
 	return true;
 }
 
-/* True while something waits for long, and when it has just ended: a slow wait of the past tells
- * nothing of a disk that has had nothing to do since. */
+/* Return true if a slow write is pending or has just completed. Earlier slow writes say nothing
+ * about a disk that has been idle since. */
 static bool watch(struct slow_disk *s, const struct raft_view *raft, int64_t now_us)
 {
 	bool slow = false;
@@ -69,7 +69,7 @@ const struct member *slow_disk_advance(struct cluster *c)
 		return NULL;
 	to = detectors_peace(c) ? detectors_best_placed(c, view_needed(c, raft), true) : NULL;
 	if (raft->disk_short)
-		return to; /* it is full, which has an alarm of its own */
+		return to; /* a full disk has its own alarm */
 	s->told_us = c->now_us;
 	alarm_raise(
 	    c, cluster_self(c), ALARM_SLOW_DISK,

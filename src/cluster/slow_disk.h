@@ -1,18 +1,19 @@
-/* A leader whose disk is slow: it hands leadership over.
+/* Detects a slow disk on the leader so that leadership can be transferred.
  *
- * Entries are committed by the disks of a majority, so a slow disk is noticed by comparison: a
- * majority has had on its disks for long what this node has not. Where all disks are slow,
- * nothing is committed sooner elsewhere, and leadership stays where it is; where one follower's
- * is, nobody waits for it. Who knows that its disk does not answer at all waits for no comparison.
- */
+ * An entry commits once a majority has stored it, so the leader's disk is slow if committed entries
+ * remain unstored locally for long. If all disks are slow, nothing commits earlier elsewhere and
+ * leadership does not move. A single slow follower delays nothing. A leader that knows its disk is
+ * hung skips the comparison. */
 #ifndef CLUSTER_SLOW_DISK_H
 #define CLUSTER_SLOW_DISK_H
 
 #include "cluster/internal.h"
 
+/* Reset the slow disk detector, discarding any measurement in progress. */
 void slow_disk_init(struct slow_disk *s);
 
-/* Look; raise or clear the alarm. The member that shall lead instead, or NULL. */
+/* Check whether the leader's disk is slow, and raise or clear the alarm. Returns the member to
+ * transfer leadership to, or NULL if no transfer is needed or possible. */
 const struct member *slow_disk_advance(struct cluster *c);
 
 #endif

@@ -6,7 +6,7 @@
 #include "cluster/internal.h"
 #include "cluster/view.h"
 
-/* What a member last said, or what this node knows of itself. */
+/* A member's log progress, taken from its latest heartbeat or, for this node, from Raft. */
 struct progress {
 	bool started;
 	bool disk_short;
@@ -63,7 +63,7 @@ static void watch(struct cluster *c, struct member *m)
 		tell(c, m, &p);
 }
 
-/* The newest entry that anybody in sight says is committed. */
+/* Return the highest commit index known to this node or any reachable peer. */
 static uint64_t newest_commit(const struct cluster *c)
 {
 	uint64_t newest = c->raft->commit;
@@ -77,7 +77,8 @@ static uint64_t newest_commit(const struct cluster *c)
 	return newest;
 }
 
-/* Who is left behind stays so until it stores again: now and then its memory is sent more. */
+/* Track whether a disk stall keeps m from applying entries. The condition holds until m stores
+ * entries again, because it may occasionally receive and apply some in memory. */
 static void watch_lag(const struct cluster *c, struct member *m, uint64_t commit)
 {
 	const struct progress p = progress_of(c, m);
@@ -106,7 +107,8 @@ void storing_advance(struct cluster *c)
 	const uint64_t commit = newest_commit(c);
 
 	for (size_t i = 0; i < c->n_members; i++) {
-		watch_lag(c, &c->members[i], commit); /* before the stored index is noted */
+		/* must run before the stored index is updated */
+		watch_lag(c, &c->members[i], commit);
 		watch(c, &c->members[i]);
 	}
 }

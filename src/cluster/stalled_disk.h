@@ -1,9 +1,8 @@
-/* Members whose disks take no entries.
+/* Detects members that cannot write log entries to disk.
  *
- * Such a member votes, answers and applies what is committed, so that it looks healthy to all
- * others. But what it was sent counts for no majority: with it and one more member lost, nothing
- * can be committed. So every node watches the index that each member has stored, which its
- * heartbeats tell, and whether its disk has space in reserve. */
+ * Such a member still votes, replies and applies committed entries, so it appears healthy. It does
+ * not count toward the commit quorum, however, so one more failure can block all writes. Every node
+ * therefore monitors the stored index and the disk space flag in each member's heartbeats. */
 #ifndef CLUSTER_STALLED_DISK_H
 #define CLUSTER_STALLED_DISK_H
 
@@ -14,20 +13,24 @@ struct cluster;
 struct member;
 struct raft_view;
 
-/* Look; raise or clear the alarms. */
+/* Update each member's disk progress from its latest heartbeat, and raise or clear the stalled disk
+ * alarms. */
 void storing_advance(struct cluster *c);
 
-/* True when this member's disk takes entries, as far as is known. */
+/* Return true unless m's disk has been full or has made no progress on pending entries for
+ * DISK_STALL_US. */
 bool storing_is(const struct member *m, int64_t now_us);
 
-/* The opposite, and sooner: a change of the members must not rest on it. */
+/* Return true if m's disk has been full or stalled for half of DISK_STALL_US. A membership change
+ * must not rely on such a member. */
 bool storing_is_doubted(const struct member *m, int64_t now_us);
 
-/* True when its disk takes nothing and it lacks entries by now: it cannot answer reads, which wait
- * for them, and hears of no call that is forwarded to it. */
+/* Return true if a disk stall has kept m from applying committed entries for APPLY_STALL_US. It
+ * then cannot serve reads, which wait for those entries, and does not see calls forwarded to it. */
 bool storing_left_behind(const struct member *m, int64_t now_us);
 
-/* Voters in sight whose disks take entries: a majority of all voters is needed to write. */
+/* Return the number of reachable voters, including this node, that can write to disk. Writes
+ * require a majority of all voters. */
 unsigned storing_voters(const struct cluster *c, const struct raft_view *raft, int64_t now_us);
 
 #endif

@@ -10,7 +10,8 @@
 #include "cluster/state_reason.h"
 #include "cluster/view.h"
 
-/* This voter told lately that it hears m, or it is this node. */
+/* Return true if observer, which must be a reachable voter or this node, recently reported
+ * receiving heartbeats from m. */
 static bool is_heard_by(const struct cluster *c, const struct member *m, const struct member *by)
 {
 	return c->rows[by - c->members].edges[m - c->members].up && by != m &&
@@ -20,7 +21,7 @@ static bool is_heard_by(const struct cluster *c, const struct member *m, const s
 
 static bool is_heard_by_any(const struct cluster *c, const struct member *m)
 {
-	/* What is so nearly always needs no look at the others. */
+	/* Fast path: this node can usually reach m itself. */
 	if (is_heard_by(c, m, &c->members[c->self]))
 		return true;
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -49,7 +50,8 @@ void standby_watch(struct cluster *c)
 	}
 }
 
-/* The voter that has been away for longest, if for long enough. */
+/* Return the voter that has been down longest, or NULL if none has been down for
+ * standby_after_us. */
 static const struct member *longest_away(const struct cluster *c)
 {
 	const struct member *found = NULL;
@@ -65,7 +67,7 @@ static const struct member *longest_away(const struct cluster *c)
 	return found;
 }
 
-/* The standby in sight that has most of the log; NULL: none keeps up. */
+/* Return the reachable standby with the highest match index, or NULL if none has caught up. */
 static const struct raft_voter *best_standby(const struct cluster *c)
 {
 	const struct raft_voter *found = NULL;
@@ -83,7 +85,7 @@ static const struct raft_voter *best_standby(const struct cluster *c)
 	return found;
 }
 
-/* Fewer voters than this are never left by a decision that nobody ordered. */
+/* Return the number of voters below which an automatic change does not demote any. */
 static size_t floor_of(const struct cluster *c)
 {
 	return c->config.quorum_size > VOTERS_FLOOR ? c->config.quorum_size : VOTERS_FLOOR;

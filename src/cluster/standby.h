@@ -1,10 +1,10 @@
-/* Standbys take over: a member without a vote gets that of a voter who stays away.
+/* Automatic promotion of a standby when a voter stays down.
  *
- * Away is a voter that no member hears, as far as they tell: one that only its leader cannot
- * hear is cut off, not gone, and somebody else should lead. After standby_after_us the standby
- * that has most of the log is promoted, and then the one away is demoted: when it comes back it
- * is the standby. The number of voters stays what it was; while it is below the floor (three,
- * or ERLMCP_QUORUM_SIZE) the standby is only added. */
+ * A voter is down if no other voter reports receiving its heartbeats. If only the leader cannot
+ * reach it, that is a partial partition and leadership should move instead. After standby_after_us,
+ * the most up-to-date standby is promoted and the failed voter is then demoted, so it returns as a
+ * standby. The number of voters is unchanged, except that the demotion is skipped while it is below
+ * the minimum (the larger of three and ERLMCP_QUORUM_SIZE). */
 #ifndef CLUSTER_STANDBY_H
 #define CLUSTER_STANDBY_H
 
@@ -15,10 +15,12 @@
 struct cluster;
 struct raft_plan;
 
-/* Note since when each voter has been away. */
+/* Update each voter's down_since_us, the time since which no other voter has been able to reach
+ * it. */
 void standby_watch(struct cluster *c);
 
-/* Leader: true when a standby shall take over now, with the plan and the reason. */
+/* Decide whether a standby should now be promoted because a voter is down. If so, fill in the
+ * membership plan *ret and the reason, and return true. Leader only. */
 bool standby_choose(const struct cluster *c, struct raft_plan *ret, char why[STATUS_WHY_MAX]);
 
 #endif

@@ -12,13 +12,13 @@
 #include "cluster/stalled_disk.h"
 #include "cluster/view.h"
 
-/* What a sentence is made from. */
+/* Inputs and output buffer for formatting the reason for a cluster state. */
 struct why {
 	const struct cluster *c;
 	const struct raft_view *raft;
 	int64_t now_us;
 	enum cause cause;
-	char *text; /* STATUS_WHY_MAX bytes, always terminated */
+	char *text; /* STATUS_REASON_MAX bytes, always NUL-terminated */
 	size_t len;
 };
 
@@ -55,7 +55,7 @@ const char *why_span(int64_t us, char ret[WHY_SPAN_MAX])
 
 /* --- Causes -------------------------------------------------------------------------- */
 
-/* Somebody whose cluster may admit this node, which has none; NULL: nobody. */
+/* Return a reachable peer whose cluster could admit this empty node, or NULL. */
 static const struct member *host_of(const struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -90,7 +90,7 @@ static enum cause fenced_cause(const struct cluster *c, const struct raft_view *
 	return c->confirmed_term == c->released_term ? CAUSE_LEASE_GIVEN_UP : CAUSE_LEADS_NO_MORE;
 }
 
-/* Of who has just been lost that is not said any more. */
+/* Return true if m's disk is stalled. An unreachable member is no longer reported as stalled. */
 static bool stores_nothing(const struct cluster *c, const struct member *m, int64_t now_us)
 {
 	return (is_self(c, m) || view_in_sight(c, m)) && !storing_is(m, now_us);
@@ -105,7 +105,8 @@ static bool all_store(const struct cluster *c, int64_t now_us)
 	return true;
 }
 
-/* A new leader cannot commit the first entry of its term, and so serves nobody. */
+/* Return true if too few voters can write for a new leader to commit the first entry of its term
+ * and start serving. */
 static bool too_few_store(const struct cluster *c, const struct raft_view *raft, int64_t now_us)
 {
 	return !all_store(c, now_us) && storing_voters(c, raft, now_us) <= raft->n_voters / 2;
@@ -144,7 +145,8 @@ static enum cause state_cause(const struct cluster *c, const struct raft_view *r
 	}
 }
 
-/* Enough members are in sight, and no election will help this node. */
+/* Return true if this node's hung disk keeps it from serving although a quorum is reachable. An
+ * election would not help. */
 static bool waits_for_disk(const struct cluster *c, const struct raft_view *raft,
                            enum cluster_state state)
 {
@@ -166,7 +168,7 @@ enum cause why_cause(const struct cluster *c, const struct raft_view *raft, int6
 	return refusal == REFUSAL_NAME ? CAUSE_DUPLICATE_NAME : state_cause(c, raft, now_us, state);
 }
 
-/* --- Sentences ----------------------------------------------------------------------- */
+/* --- Message formatting ---------------------------------------------------------------------- */
 
 static const char *name_of(const struct why *w, uint64_t raft_id)
 {
@@ -175,7 +177,8 @@ static const char *name_of(const struct why *w, uint64_t raft_id)
 
 	if (voter != NULL)
 		return voter->name;
-	/* A node that stops has no part in Raft any more, and still knows who was who. */
+	/* During shutdown the Raft configuration is unavailable, so fall back to the member
+	 * table. */
 	for (size_t i = 0; i < c->n_members; i++) {
 		if (raft_id != 0 && c->members[i].known && c->members[i].head.raft_id == raft_id)
 			return c->members[i].name;
@@ -183,13 +186,15 @@ static const char *name_of(const struct why *w, uint64_t raft_id)
 	return "(removed)";
 }
 
-/* Nobody loses a member at the same moment as the others. */
+/* Return true if peers can still reach m. Nodes detect a failure at different times, so their
+ * reports count only after two detection timeouts. */
 static bool is_surely_up(const struct cluster *c, const struct member *m, int64_t silent_us)
 {
 	return silent_us >= 2 * c->config.detection_us && links_heard_elsewhere(c, m);
 }
 
-/* m runs all the same, whatever was known of it before. False: it does not refuse. */
+/* Append why connections with m are rejected, or return false if they are not. A rejection proves
+ * that m is running, which overrides earlier information. */
 static bool add_refusal(struct why *w, const struct member *m)
 {
 	const bool alone = refused_majority(w->c, w->raft, w->now_us) != REFUSAL_NONE;
@@ -206,7 +211,7 @@ static bool add_refusal(struct why *w, const struct member *m)
 	}
 }
 
-/* The members that should be here and are not, or are late. */
+/* Append the status of each member that is unreachable, late or not yet admitted. */
 static void add_trouble(struct why *w)
 {
 	const struct cluster *c = w->c;
@@ -274,7 +279,7 @@ static void forming(struct why *w)
 	}
 }
 
-/* What the loss of another member would mean. */
+/* Append the members with stalled disks and the effect on the write quorum. */
 static void add_unstored(struct why *w)
 {
 	const struct cluster *c = w->c;

@@ -1,5 +1,5 @@
-/* The reason for a state, as one sentence with its numbers: for the log, the flight recorder,
- * and whoever asks for the status. */
+/* Builds the one-sentence reason for a node's cluster state, used in the log, the flight recorder
+ * and status output. */
 #ifndef CLUSTER_STATE_REASON_H
 #define CLUSTER_STATE_REASON_H
 
@@ -8,18 +8,20 @@
 #include "cluster/cluster.h"
 #include "cluster/explain.h"
 
-/* Which rule the evidence of now leads to, in this state. */
+/* Classify why this node is in the given state, based on its current lease, reachability and disk
+ * status. See CAUSE_MAP for the possible results. */
 enum cause why_cause(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                      enum cluster_state state);
 
-/* Why this node is, or now comes, into the state. Cut at STATUS_WHY_MAX. */
+/* Write a sentence to ret that explains why this node is in, or is entering, the given state. The
+ * text is truncated to fit and always NUL-terminated. */
 void why_describe(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                   enum cluster_state state, char ret[STATUS_WHY_MAX]);
 
 enum { WHY_SPAN_MAX = 24 };
 
-/* "250 ms", "4.2 s", "12 min", "30.5 h": as a person reads it, on the same scale in every sentence.
- */
+/* Format a duration in microseconds for display, such as "250 ms", "4.2 s", "12 min" or "30.5 h".
+ * Returns ret. */
 const char *why_span(int64_t us, char ret[WHY_SPAN_MAX]);
 
 #endif

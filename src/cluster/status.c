@@ -1,4 +1,4 @@
-/* What an operator sees: the present state of the module, with nothing decided here. */
+/* Read-only reporting of the cluster module's current state, for operators. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -32,7 +32,8 @@ bool cluster_in_minority(const struct cluster *c, const struct raft_view *raft)
 	return view_reachable(c, raft) < view_needed(c, raft);
 }
 
-/* Fenced with a majority in sight is an election, not a minority. */
+/* Return the side of a partition that this node is on. A fenced node that can reach a quorum is
+ * waiting for an election, so it is not reported as being in the minority. */
 static enum cluster_side side_of(const struct cluster *c, const struct cluster_status *s)
 {
 	if (c->state == CLUSTER_SERVING || c->state == CLUSTER_DEGRADED)
@@ -83,13 +84,14 @@ static void fill_edge(const struct cluster *c, int64_t now_us, size_t from, size
 	ret->age_us = now_us - row->edges[from].since_us;
 }
 
-/* Who belongs here, or is here all the same. */
+/* Return true if the status lists m: it is this node, is configured, is sending heartbeats, or was
+ * found to belong to another cluster. */
 static bool is_shown(const struct cluster *c, const struct raft_view *raft, const struct member *m)
 {
 	return is_self(c, m) || m->heard || m->foreign || view_wanted(raft, m);
 }
 
-/* order[] becomes the shown members' indices, sorted by name; returns how many. */
+/* Fill order[] with the indices of the listed members, sorted by name, and return their count. */
 static size_t sort_members(const struct cluster *c, const struct raft_view *raft,
                            size_t order[MEMBERS_MAX])
 {
@@ -112,7 +114,8 @@ static size_t sort_members(const struct cluster *c, const struct raft_view *raft
 	return n;
 }
 
-/* What an operator ordered, or a standby's take-over, and where it stands. */
+/* Describe the membership change in progress (an operator command or a standby promotion) and its
+ * current step. Writes an empty string if there is none. */
 static void describe_change(const struct cluster *c, const struct raft_view *raft,
                             char ret[ORDER_TEXT_MAX])
 {
@@ -136,7 +139,8 @@ int64_t cluster_doubt_us(const struct cluster *c, const struct raft_view *raft, 
 		return 0;
 	if (ended_us == 0)
 		ended_us = c->started_us;
-	/* A leader that is lost or gave its lease up ends it at once. */
+	/* The lease ends immediately if the leader is lost or releases it, so the recorded end may
+	 * still be in the future. */
 	return ended_us < now_us ? now_us - ended_us : 1;
 }
 
@@ -161,7 +165,7 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 	ret->refusal = refused_majority(c, raft, now_us);
 	ret->regrowing = c->identity.regrowing;
 	describe_change(c, raft, ret->change);
-	/* The only voter's lease has no end: show the longest that any lease can have. */
+	/* The lease of a sole voter never expires; report the maximum lease duration instead. */
 	ret->lease_left_us =
 	    lease_left > c->config.promise_max_us ? c->config.promise_max_us : lease_left;
 	ret->state_since_us = c->state_since_us;

@@ -98,7 +98,7 @@ bool view_is_member(const struct raft_view *raft, const struct member *m)
 	return entry != NULL && strcmp(entry->name, m->name) == 0;
 }
 
-/* No action points into the table of members. */
+/* Return true if no pending action points into the member table. */
 static bool only_texts(const struct outbox *o)
 {
 	for (size_t i = 0; i < o->n; i++) {
@@ -130,10 +130,10 @@ void view_remove(struct cluster *c, struct member *m)
 	}
 	if (c->self > at)
 		c->self--;
-	c->disks_lost = 0; /* bits by place: found again at once */
+	c->disks_lost = 0; /* indexed by table position; recomputed immediately */
 }
 
-/* --- Links and contact --------------------------------------------------------------- */
+/* --- Links and heartbeats -------------------------------------------------------------------- */
 
 void view_link_up(struct cluster *c, struct member *m, uint64_t epoch)
 {
@@ -154,16 +154,16 @@ void view_link_up(struct cluster *c, struct member *m, uint64_t epoch)
 void view_link_down(struct cluster *c, struct member *m, uint64_t epoch)
 {
 	(void)c;
-	/* The end of a link that was already replaced means nothing. */
+	/* Ignore the close of a link that has already been replaced. */
 	if (epoch != m->epoch)
 		return;
 	m->linked = false;
 	m->foreign = false;
 }
 
-/* The latest moment on our clock at which this heartbeat was certainly not sent yet: when the peer
- * had held our echoed heartbeat for that long; without an echo, when the link came up. Contact
- * counts from here, never from arrival: a heartbeat can sit in a buffer for seconds. */
+/* Return a lower bound, on the local clock, for when this heartbeat was sent: the echoed timestamp
+ * plus the peer's delay or, without an echo, the time the link came up. This serves as the contact
+ * time. The arrival time cannot, because a heartbeat may be buffered for seconds. */
 static int64_t not_sent_before(const struct cluster *c, const struct member *m,
                                const struct wire_heartbeat *heartbeat)
 {
@@ -181,14 +181,14 @@ static void take_round_trip(struct cluster *c, struct member *m, int64_t sent_us
 	m->rtt_us = m->rtt_us < 0 ? rtt : (m->rtt_us * 7 + rtt) / 8;
 }
 
-/* What an offset is worth after a while: clocks drift. */
+/* Return the error bound of m's clock offset, including drift since it was measured. */
 static int64_t worn_us(const struct member *m, int64_t now_us)
 {
 	return m->clock.error_us + (now_us - m->clock_us) / CLOCK_DRIFT_DIVISOR;
 }
 
-/* Our heartbeat left at echo_us by our clock, was held for held_us there, and theirs left at
- * sent_us by their clock: the four times of a round trip. */
+/* Estimate m's clock offset from one round trip, as NTP does. Our heartbeat was sent at echo_us
+ * (local clock); the peer replied echo_delay_us after receiving it, at sent_us (its clock). */
 static void take_clock(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat)
 {
 	const int64_t there = heartbeat->sent_us - heartbeat->held_us / 2;
@@ -199,7 +199,7 @@ static void take_clock(struct cluster *c, struct member *m, const struct wire_he
 	const bool other = (apart < 0 ? -apart : apart) > error + worn;
 
 	if (error < 0 || (m->clock.error_us >= 0 && !other && error > worn))
-		return; /* what we have is better, and does not contradict it */
+		return; /* the current estimate is more precise and agrees with this sample */
 	m->clock = (struct clock_offset){there - here, error};
 	m->clock_us = c->now_us;
 }
@@ -227,14 +227,14 @@ static size_t column_of(const struct cluster *c, uint64_t hash)
 	return i;
 }
 
-/* How a sender's matrix maps to ours. */
+/* Maps the indices of a received reachability matrix to the local member table. */
 struct matrix {
 	size_t n;
-	size_t at[MEMBERS_MAX]; /* its columns' members here; n_members: unknown */
-	int64_t sent_us;        /* when it said so, on our clock, at the earliest */
+	size_t at[MEMBERS_MAX]; /* per column; n_members if unknown */
+	int64_t sent_us;        /* earliest possible send time, local clock */
 };
 
-/* When the row's member said so, on our clock, at the earliest. */
+/* Return a lower bound, on the local clock, for when the row's owner reported it. */
 static int64_t reported_us(const struct wire_row *row, const struct matrix *of)
 {
 	return of->sent_us - (int64_t)row->age_ms * 1000;
@@ -256,9 +256,10 @@ static void take_row(struct cluster *c, size_t row_at, const struct wire_row *ro
 	}
 }
 
-/* A member's own word counts always; a relayed row only when it is newer than what we have, and
- * known to be no older (whom we reach slowly may have sent it long ago, for all that we know); or
- * when what we have is stale and of another time. */
+/* Return true if a relayed row should replace the stored one. It must have a higher version and a
+ * report time that is no earlier, since a peer behind a slow link may have sent it long ago. A
+ * stale row is replaced by any different version. The sender's own row is accepted without this
+ * check. */
 static bool row_is_news(const struct cluster *c, size_t row_at, const struct wire_row *row,
                         const struct matrix *of)
 {
@@ -363,8 +364,7 @@ void view_detect(struct cluster *c)
 
 		if (is_self(c, m))
 			continue;
-		/* A cut is as old as the silence: it began with the last word, not with its loss.
-		 */
+		/* Date the outage from the last heartbeat, not from its detection. */
 		if (!m->heard && m->heard_us >= 0)
 			edge->since_us = m->heard_us;
 		if (is_heard(c, m) == m->heard)
@@ -376,8 +376,7 @@ void view_detect(struct cluster *c)
 	}
 }
 
-/* What was heard within the detection time is evidence, and anew within a heartbeat; the rest goes.
- * When a member was last heard stays true, and is kept. */
+/* The rows of reachable peers are kept: they are recent, and the next heartbeat refreshes them. */
 void view_reset(struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -413,7 +412,7 @@ int64_t view_deadline_us(const struct cluster *c)
 	return deadline;
 }
 
-/* --- Questions ----------------------------------------------------------------------- */
+/* --- Queries --------------------------------------------------------------------------------- */
 
 bool view_slept_through(const struct cluster *c, const struct member *m, int64_t now_us)
 {
@@ -501,7 +500,7 @@ uint64_t view_hash(const struct cluster *c)
 	return hash;
 }
 
-/* --- The matrix for a heartbeat ----------------------------------------------------------- */
+/* --- Outgoing reachability matrix ------------------------------------------------------------ */
 
 static uint32_t age_ms(const struct cluster *c, int64_t since_us)
 {

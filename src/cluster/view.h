@@ -1,9 +1,11 @@
-/* Who is there: members, their links, what is heard of them, and the reachability matrix.
+/* This node's view of the cluster: member table, links, failure detector and reachability matrix.
  *
- * A member is heard while its heartbeats arrive; silence for detection_us makes it lost, never
- * dead: both sides of a partition see silence. In sight is more than heard: it hears us too.
- * Each heartbeat carries the sender's whole matrix, so that every node knows the directed graph,
- * also the edges of members that it cannot hear itself. */
+ * A peer is reachable while its heartbeats arrive. After detection_us without one it is
+ * unreachable, but not dead, because a timeout cannot distinguish a crash from a partition. A peer
+ * is mutually reachable if it also receives this node's heartbeats.
+ *
+ * Each heartbeat carries the sender's entire matrix, so every node learns the directed reachability
+ * graph, including the edges of members that it cannot reach itself. */
 #ifndef CLUSTER_VIEW_H
 #define CLUSTER_VIEW_H
 
@@ -18,70 +20,96 @@ struct raft_view;
 struct raft_voter;
 struct wire_heartbeat;
 
-/* The member of this name; NULL: not in the table. */
+/* Look up a node in the member table by name. Returns NULL if there is no such entry. */
 const struct member *view_find(const struct cluster *c, const char *name);
+
+/* Look up a node in the member table by name, for modification. Returns NULL if there is no such
+ * entry. */
 struct member *view_member(struct cluster *c, const char *name);
 
-/* The member whom an entry of the configuration means: this name, under this incarnation. NULL:
- * nobody said lately that he is that. */
+/* Look up the member that matches a Raft configuration entry in both name and Raft ID. Returns NULL
+ * if no node currently identifies itself that way, for example because it lost its disk and has a
+ * new ID. */
 const struct member *view_incarnation(const struct cluster *c, const struct raft_voter *entry);
 
-/* The same, added when it is new; NULL: the table is full. */
+/* Return the member table entry for name, creating it if necessary. expected marks a new entry as
+ * one of the nodes configured for bootstrap. Returns NULL if the table is full. */
 struct member *view_add(struct cluster *c, const char *name, bool expected);
 
-/* Take m out; what stood behind it moves up. No other pointer into the table is good then. */
+/* Remove peer m from the member table and the reachability matrix. The table is compacted, which
+ * invalidates all pointers into it. */
 void view_remove(struct cluster *c, struct member *m);
 
-/* m's name is one that belongs here: in the newest configuration, before founding expected. */
+/* Return true if m's name is in the latest Raft configuration, under any Raft ID. Before bootstrap,
+ * return true if m is an expected initial member. */
 bool view_wanted(const struct raft_view *raft, const struct member *m);
 
-/* m is an incarnation that the newest configuration names (before founding: expected). */
+/* Return true if the latest Raft configuration contains m under its current name and Raft ID.
+ * Before bootstrap, return true if m is an expected initial member. */
 bool view_is_member(const struct raft_view *raft, const struct member *m);
 
+/* Record a new connection to peer m, reset the per-connection state, and schedule an immediate
+ * hello and heartbeat. epoch numbers the connections; the call is ignored if the same or a newer
+ * one is already up. */
 void view_link_up(struct cluster *c, struct member *m, uint64_t epoch);
+
+/* Record that connection number epoch to peer m has closed. Ignored unless that is the current
+ * connection. */
 void view_link_down(struct cluster *c, struct member *m, uint64_t epoch);
 
-/* Learn from a heartbeat of m: contact, round trip, matrix. */
+/* Process a heartbeat from peer m: update its last contact time, reported state, round-trip time
+ * and clock offset, and merge its reachability matrix. */
 void view_take(struct cluster *c, struct member *m, const struct wire_heartbeat *heartbeat);
 
-/* Forget what is not in evidence now. */
+/* Reset the failure detector's derived state: round-trip times, timers, pending membership
+ * requests, connectivity alarms and the matrix rows of unreachable peers. Last contact times are
+ * kept. */
 void view_reset(struct cluster *c);
 
-/* Tell who was heard again and who was lost. */
+/* Run the failure detector, and emit a CLUSTER_MEMBER action for each peer that has become
+ * reachable or unreachable. */
 void view_detect(struct cluster *c);
 
-/* When the next member becomes lost if it stays silent. */
+/* Return the monotonic time in microseconds at which the next peer's heartbeat timeout expires, at
+ * most IDLE_TICK_US from now. */
 int64_t view_deadline_us(const struct cluster *c);
 
-/* m was not heard only because this process did not run: nothing can be said of it. */
+/* Return true if the missing heartbeats from peer m are explained by a pause of this process, and
+ * so are no evidence that m has failed. */
 bool view_slept_through(const struct cluster *c, const struct member *m, int64_t now_us);
 
-/* Both ways: we hear m, and it said lately that it hears us. */
+/* Return true if this node receives heartbeats from peer m, and m has reported within the failure
+ * detection timeout that it receives ours. */
 bool view_in_sight(const struct cluster *c, const struct member *m);
 
-/* m is the incarnation that the newest configuration names as a voter (before founding: an
- * expected member). */
+/* Return true if the latest Raft configuration contains m as a voter under its current name and
+ * Raft ID. Before bootstrap, return true if m is an expected initial member. */
 bool view_is_voter(const struct cluster *c, const struct raft_view *raft, const struct member *m);
 
-/* Voters in sight, this node included when it is one (RB-008's "Reachable nodes"), and how many
- * are needed. */
+/* Count the voters that are reachable in both directions, including this node if it is a voter.
+ * This is "Reachable nodes" in runbook RB-008. */
 unsigned view_reachable(const struct cluster *c, const struct raft_view *raft);
-/* The arithmetic of quorum_needed() for so many voters. A cluster that was recovered from a lost
- * majority, or restored, has fewer than ERLMCP_QUORUM_SIZE: until it has had as many, its own
- * majority is what counts. */
+/* Return the quorum for a configuration of n_voters voters, as computed by quorum_needed(). After
+ * quorum-loss recovery or a restore from backup, a simple majority suffices until the cluster has
+ * grown back to ERLMCP_QUORUM_SIZE voters. */
 unsigned view_quorum(const struct cluster *c, size_t n_voters);
+
+/* Return the number of voters required for a quorum in the latest Raft configuration or, before
+ * bootstrap, among the expected initial members. */
 unsigned view_needed(const struct cluster *c, const struct raft_view *raft);
-/* False when ERLMCP_QUORUM_SIZE asks for more than the majority, which is all that a leader of a
- * lower setting vouches for, and fewer are in sight. */
+/* Return false if this node's ERLMCP_QUORUM_SIZE requires more voters than a Raft majority and too
+ * few are reachable. This is checked locally because a leader with a lower setting guarantees only
+ * a majority. */
 bool view_strict_enough(const struct cluster *c, const struct raft_view *raft);
 
-/* Every member of the newest configuration is in sight. */
+/* Return true if every other member of the latest Raft configuration is reachable in both
+ * directions and has joined the cluster. */
 bool view_complete(const struct cluster *c, const struct raft_view *raft);
 
-/* Of the set of members heard, this node included; independent of order. */
+/* Return an order-independent hash of the set of reachable nodes, including this one. */
 uint64_t view_hash(const struct cluster *c);
 
-/* The matrix for a heartbeat. */
+/* Write this node's reachability matrix and view hash into an outgoing heartbeat. */
 void view_report(const struct cluster *c, struct wire_heartbeat *heartbeat);
 
 #endif

@@ -9,38 +9,38 @@
 #include "cluster/view.h"
 
 enum {
-	FLYING_MAX = 16 << 20, /* messages of one step: 16 members to 15 others, the longest */
-	START_US = 1000000,    /* of virtual time: not zero, which means never */
-	MARGIN_US = 1000000,   /* after everything that the settings can take */
+	FLYING_MAX = 16 << 20, /* bytes per step: maximum-size messages among 16 members */
+	START_US = 1000000,    /* initial virtual time; nonzero because 0 means "never" */
+	MARGIN_US = 1000000,   /* added to the longest delay that the settings allow */
 	LOG_END = 10,          /* all members have the same short log */
 	CLUSTER_ID = 1,
 };
 
 struct place {
 	struct cluster *c;     /* owned */
-	struct raft_view view; /* as Raft would give it */
+	struct raft_view view; /* modeled Raft state */
 	bool alive;
-	int64_t heard_us;                /* Raft: last heard its leader */
-	int64_t timeout_us;              /* Raft: then it wants to lead */
-	int64_t contact_us[MEMBERS_MAX]; /* Raft, leader: last heard them */
+	int64_t heard_us;                /* last contact with the Raft leader */
+	int64_t timeout_us;              /* election timeout */
+	int64_t contact_us[MEMBERS_MAX]; /* leader only: last contact with each member */
 };
 
 struct whatif {
 	const struct whatif_question *q;
-	const struct whatif_cut *cut; /* NULL: not yet */
-	struct whatif_cut both;       /* what is so already, and what was asked for */
+	const struct whatif_cut *cut; /* NULL until faults are injected */
+	struct whatif_cut both;       /* existing plus requested faults */
 	struct whatif_answer *ret;
 	int64_t now_us;
 	int64_t cut_us;
-	bool closed;       /* links over the cut were given up */
-	uint64_t term;     /* newest */
-	uint64_t random;   /* a plain count: nothing here needs more */
+	bool closed;       /* the affected links have timed out and closed */
+	uint64_t term;     /* highest term so far */
+	uint64_t random;   /* a counter; real randomness is not needed */
 	struct buf flying; /* sent in this step: from, to, length, bytes */
-	struct buf landed; /* sent in the step before */
+	struct buf landed; /* sent in the previous step */
 	struct place places[MEMBERS_MAX];
 };
 
-/* --- The network --------------------------------------------------------------------- */
+/* --- Simulated network ----------------------------------------------------------------------- */
 
 static bool open_way(const struct whatif *w, size_t from, size_t to)
 {
@@ -48,7 +48,7 @@ static bool open_way(const struct whatif *w, size_t from, size_t to)
 		return false;
 	if (w->cut == NULL)
 		return true;
-	/* One connection serves both ways: it cannot live with half of them for long. */
+	/* Both directions share one connection, which soon closes if either is blocked. */
 	if (w->closed && w->cut->blocked[to][from])
 		return false;
 	return !w->cut->blocked[from][to];
@@ -80,14 +80,14 @@ static void send(struct whatif *w, size_t from, const struct cluster_action *a)
 	buf_bytes(&w->flying, a->bytes, a->len);
 }
 
-/* --- Raft ---------------------------------------------------------------------------- */
+/* --- Raft election model --------------------------------------------------------------------- */
 
 static unsigned voters(const struct whatif *w)
 {
 	return (unsigned)w->places[0].view.n_voters;
 }
 
-/* A new leader has to commit an entry before it serves. */
+/* Return true if the node could commit an entry, which a new leader must do before it serves. */
 static bool can_commit(const struct whatif *w, size_t at)
 {
 	unsigned storing = 0;
@@ -132,7 +132,7 @@ static void have_no_leader(struct place *p)
 	p->view.promise_us = 0;
 }
 
-/* The leader's heartbeats arrive, and their answers. */
+/* Simulate one round of the leader's heartbeats and their replies. */
 static void play_leader(struct whatif *w, size_t at)
 {
 	struct place *p = &w->places[at];
@@ -158,7 +158,8 @@ static void play_leader(struct whatif *w, size_t at)
 		have_no_leader(p);
 }
 
-/* A vote is given by who has no leader, to a log that is not behind its own. */
+/* Simulate an election. A voter grants its vote if it has no leader and the candidate's log is at
+ * least as up to date as its own. */
 static void play_candidate(struct whatif *w, size_t at)
 {
 	unsigned votes = 0;
@@ -187,7 +188,7 @@ static void play_raft(struct whatif *w)
 		if (left <= 0)
 			have_no_leader(p);
 	}
-	/* Who could win would win by chance: the first by name does. */
+	/* In Raft the winner among eligible candidates is random; here the first by name wins. */
 	for (size_t i = 0; i < w->q->n; i++) {
 		const struct place *p = &w->places[i];
 
@@ -197,7 +198,7 @@ static void play_raft(struct whatif *w)
 	}
 }
 
-/* --- The modules ----------------------------------------------------------------------- */
+/* --- Driving the cluster modules ------------------------------------------------------------- */
 
 static void take(struct whatif *w, size_t at, const struct cluster_actions *actions)
 {
@@ -214,7 +215,7 @@ static void take(struct whatif *w, size_t at, const struct cluster_actions *acti
 		else if (a->type == CLUSTER_PLAN && w->ret->stand_in[0] == '\0')
 			(void)snprintf(w->ret->stand_in, sizeof w->ret->stand_in, "%s", a->text);
 	}
-	/* A hand-over: the lease goes first. */
+	/* Perform any leadership transfer. The lease is released first. */
 	for (size_t i = 0; i < actions->n; i++) {
 		const struct cluster_action *a = &actions->items[i];
 		const size_t to = a->type == CLUSTER_YIELD ? place_of(w, a->peer) : w->q->n;
@@ -295,7 +296,7 @@ static void run_for(struct whatif *w, int64_t us)
 	}
 }
 
-/* --- Making and asking --------------------------------------------------------------- */
+/* --- Setup and results ----------------------------------------------------------------------- */
 
 static void set_view(const struct whatif *w, size_t at, struct raft_view *v)
 {
@@ -344,7 +345,7 @@ static enum status make_room(struct whatif *w, size_t at, struct fault *fault)
 	config.lost_disk = false;
 	p->alive = true;
 	p->heard_us = w->now_us;
-	/* libraft draws from [base, 2 * base): here they are spread evenly. */
+	/* libraft picks timeouts at random from [base, 2 * base); spread them evenly instead. */
 	p->timeout_us = q->election_us + q->election_us * (int64_t)at / (int64_t)q->n;
 	set_view(w, at, &p->view);
 	return cluster_new(&config, &id, w->now_us, fault, &p->c);
@@ -371,7 +372,8 @@ static void explain_node(struct whatif *w, size_t at)
 	w->ret->waits_for_disks |= p->view.role == ROLE_LEADER && !p->view.term_committed;
 }
 
-/* A member that does not serve any more: may the others go on without it for good? */
+/* For each member that the leader cannot reach, record whether it could be removed from the
+ * cluster. */
 static void judge_lost(struct whatif *w)
 {
 	const struct place *leader = &w->places[w->ret->leader];
@@ -388,15 +390,15 @@ static void judge_lost(struct whatif *w)
 	}
 }
 
-/* Time that everything takes which follows from a cut: detection, an election that begins anew,
- * and a hand-over to a better placed leader. */
+/* Return the time the cluster needs to stabilize after a fault: failure detection, a retried
+ * election, and a leadership transfer to a better connected node. */
 static int64_t settling_us(const struct whatif_question *q)
 {
 	return 2 * q->config.detection_us + 2 * q->config.promise_max_us + YIELD_PATIENCE_US +
 	       YIELD_INTERVAL_US + MARGIN_US;
 }
 
-/* Cut, and wait for all that follows from it. */
+/* Inject the faults and run until the cluster has stabilized. */
 static void settle(struct whatif *w, const struct whatif_cut *cut)
 {
 	w->cut = cut;
@@ -413,7 +415,9 @@ static void settle(struct whatif *w, const struct whatif_cut *cut)
 	run_for(w, settling_us(w->q));
 }
 
-/* True when all is well now. A way that is closed has closed the other one, too, by now. */
+/* Combine the requested faults with the existing ones, and return true if there are no existing
+ * ones. An existing one-way block counts in both directions, since it has closed the connection by
+ * now. */
 static bool add_now(struct whatif *w, const struct whatif_cut *cut)
 {
 	const struct whatif_cut *now = &w->q->now;
@@ -431,7 +435,8 @@ static bool add_now(struct whatif *w, const struct whatif_cut *cut)
 	return whole;
 }
 
-/* Whoever stores nothing votes and answers, but counts for no write. */
+/* Determine whether writes can commit. A voter that cannot persist entries still votes and replies,
+ * but does not count toward the write quorum. */
 static void judge_writes(struct whatif *w)
 {
 	struct whatif_answer *a = w->ret;
@@ -447,7 +452,8 @@ static bool missed_election(const struct whatif_question *q, size_t at)
 	return q->hangs[at] && q->fenced[at] && q->members[at].id != q->leader_id;
 }
 
-/* Up to the present term. Who has missed its election stays in the one before. */
+/* Advance the simulation to the current term. Members that missed its election stay in the previous
+ * term. */
 static void play_past(struct whatif *w, size_t leader)
 {
 	const struct whatif_question *q = w->q;
@@ -494,7 +500,7 @@ static void play(struct whatif *w, const struct whatif_cut *cut)
 		return;
 	judge_writes(w);
 	judge_lost(w);
-	/* Who stands by does not have to wait here. */
+	/* Skip the standby promotion delay. */
 	if (q->config.standby_after_us > 0)
 		w->places[a->leader].c->config.standby_after_us = 1;
 	a->stand_in[0] = '\0';
@@ -517,7 +523,7 @@ enum status whatif_run(const struct whatif_question *q, const struct whatif_cut 
 	w->q = q;
 	w->ret = ret;
 	w->now_us = START_US;
-	w->term = q->term == 0 ? 0 : q->term - 1; /* the first leader begins one */
+	w->term = q->term == 0 ? 0 : q->term - 1; /* the first election increments it */
 	buf_init(&w->flying, FLYING_MAX);
 	buf_init(&w->landed, FLYING_MAX);
 	for (size_t i = 0; i < q->n && st == ST_OK; i++) {

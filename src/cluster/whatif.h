@@ -1,14 +1,16 @@
-/* What would become of the cluster if this were cut?
+/* Predicts how the cluster would react to a partition or to node failures, by simulation.
  *
- * Nothing is estimated: every member gets a module state of its own, made by cluster_new() with the
- * real settings and the real configuration, and they exchange their real messages in virtual time.
- * First they get to where they are now, then the cut comes. Who is fenced, who serves, when and why
- * is what the modules say. Only Raft's elections are played here, by its rules: a voter that has
- * heard no leader for its timeout becomes one when a majority of voters, none of which has a
- * leader, is reached both ways; a leader without contact to a majority steps down.
+ * Each member is an instance of the real cluster module, created by cluster_new() with the live
+ * settings and Raft configuration. The instances exchange real messages in virtual time, first to
+ * reach the current state and then with the faults injected. They decide which nodes serve or are
+ * fenced, when and why.
  *
- * What it is not: the other members are taken to be configured as this one, and to have the same
- * log. Times are those of clocks and networks that are quick. */
+ * Only Raft elections are modeled here. A voter whose election timeout expires becomes leader if it
+ * has two-way connectivity to a majority of voters that have no leader. A leader that loses contact
+ * with a majority steps down.
+ *
+ * The simulation assumes that all members have this node's settings and the same log, and that
+ * timer and network delays are small. */
 #ifndef CLUSTER_WHATIF_H
 #define CLUSTER_WHATIF_H
 
@@ -18,57 +20,66 @@
 #include "cluster/explain.h"
 
 enum {
-	WHATIF_TEXT_MAX = 1024, /* a refusal that names 16 members by their short names */
-	WHATIF_STEP_US = 5000,  /* of virtual time: below any heartbeat worth having */
+	WHATIF_TEXT_MAX = 1024, /* fits an error that lists 16 short member names */
+	WHATIF_STEP_US = 5000,  /* virtual time step; below any practical heartbeat interval */
 };
 
-/* By place in members. */
+/* Node and network failures to simulate. Indexed like whatif_input.members. */
 struct whatif_cut {
 	bool dead[MEMBERS_MAX];
-	bool blocked[MEMBERS_MAX][MEMBERS_MAX]; /* [from][to]: nothing gets there */
+	bool blocked[MEMBERS_MAX][MEMBERS_MAX]; /* [from][to]: all messages are dropped */
 };
 
+/* The current state of the cluster, from which a failure simulation starts. All arrays are indexed
+ * like members[]. */
 struct whatif_question {
-	struct cluster_config config; /* real settings; self and expected are ignored */
+	struct cluster_config config; /* live settings; self and expected are ignored */
 	int64_t election_us;
 	size_t n;
-	struct raft_voter members[MEMBERS_MAX]; /* the configuration: names, ids, who votes */
-	uint64_t term;                          /* before the cut; 0: not known */
-	uint64_t leader_id;                     /* who leads before the cut; 0: the first voter */
-	struct whatif_cut now;                  /* what is so already */
-	bool unstored[MEMBERS_MAX];             /* its disk takes nothing: it counts for no write */
-	bool hangs[MEMBERS_MAX];                /* its disk: no vote, and no new leader */
-	bool fenced[MEMBERS_MAX];               /* now; if it hangs, it has missed an election */
+	struct raft_voter members[MEMBERS_MAX]; /* Raft configuration */
+	uint64_t term;                          /* current term, or 0 if unknown */
+	uint64_t leader_id;                     /* current leader, or 0 to use the first voter */
+	struct whatif_cut now;                  /* failures that already exist */
+	bool unstored[MEMBERS_MAX];             /* cannot persist entries or help commit them */
+	bool hangs[MEMBERS_MAX];                /* cannot vote or follow a new leader */
+	bool fenced[MEMBERS_MAX];               /* with disk_stalled, implies a missed election */
 };
 
+/* The predicted state of one node at the end of a failure simulation. Times are relative to fault
+ * injection. */
 struct whatif_node {
 	bool dead;
 	bool leads;
-	bool reaches[MEMBERS_MAX]; /* in its sight, both ways */
-	int64_t fenced_us;         /* first fenced so long after the cut; -1: never */
-	int64_t led_us;            /* took over so long after the cut; -1: did not */
+	bool reaches[MEMBERS_MAX]; /* members reachable in both directions */
+	int64_t fenced_us;         /* when it was first fenced, or -1 if never */
+	int64_t led_us;            /* when it became leader, or -1 if never */
 	struct cluster_explanation now;
 };
 
+/* The predicted state of the cluster at the end of a failure simulation. */
 struct whatif_answer {
 	size_t n;
-	struct whatif_node nodes[MEMBERS_MAX]; /* as they are at_us after the cut */
+	struct whatif_node nodes[MEMBERS_MAX]; /* state elapsed_us after fault injection */
 	int64_t at_us;
-	unsigned storing;     /* voters that the leader reaches and whose disks take entries */
-	bool writes;          /* they are a majority */
-	bool waits_for_disks; /* a new leader cannot begin: too few of its voters store */
-	int leader;           /* at the end, confirmed by its majority; -1: nobody */
-	char stand_in[STATUS_WHY_MAX]; /* a standby that would take over; "": none would */
-	char remove[MEMBERS_MAX][ORDER_TEXT_MAX]; /* what the leader would answer to `cluster leave`
-	                                             of a member that is lost; "": not lost */
+	unsigned storing;     /* voters that the leader reaches and that can persist entries */
+	bool writes;          /* n_writable is a majority */
+	bool waits_for_disks; /* a new leader cannot serve: too few writable voters */
+	int leader;           /* index of the quorum-confirmed leader, or -1 if none */
+	char stand_in[STATUS_WHY_MAX]; /* standby promotion that would follow, or "" */
+	/* the leader's reply to `cluster leave` for each unreachable member, otherwise "" */
+	char remove[MEMBERS_MAX][ORDER_TEXT_MAX];
 };
 
-/* Understand "a,b|c", "a>b", "-c" and several of these with spaces between them; "*" stands for
- * all that were not named. ST_INVALID: why says what is wrong, and names the members. */
+/* Parse a failure scenario into *ret. text is a space-separated list of "a,b|c" (partition), "a>b"
+ * (drop messages from a to b) and "-c" (c crashes); "*" stands for all other members. Returns
+ * ST_OK, or ST_INVALID with a message in error, which lists the members if a name is unknown or
+ * ambiguous. */
 CHECKED enum status whatif_parse(const struct whatif_question *q, const char *text,
                                  struct whatif_cut *ret, char why[WHATIF_TEXT_MAX]);
 
-/* ST_INVALID: the settings break a rule, which why names; ST_NOMEM. */
+/* Simulate the given faults on the cluster that input describes, and store the predicted state in
+ * *ret. Performs no I/O. Returns ST_OK, ST_NOMEM, or ST_INVALID with a message in error if the
+ * settings are invalid. */
 CHECKED enum status whatif_run(const struct whatif_question *q, const struct whatif_cut *cut,
                                struct whatif_answer *ret, char why[WHATIF_TEXT_MAX]);
 

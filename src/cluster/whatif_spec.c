@@ -1,4 +1,4 @@
-/* The words of a cut: "a,b|c", "a>b", "-c". */
+/* Parser for `erlmcp-admin whatif` failure scenarios: "a,b|c", "a>b" and "-c". */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +16,7 @@ struct spec {
 
 static void complain(struct spec *s, const char *fmt, ...) PRINTF(2, 3);
 
-/* Only the first complaint counts. */
+/* Record a parse error. Only the first one is kept. */
 static void complain(struct spec *s, const char *fmt, ...)
 {
 	va_list args;
@@ -48,8 +48,9 @@ static void refuse(struct spec *s, const char *what, const char *word, size_t le
 	name_members(s);
 }
 
-/* How well a word fits a name: 4 all of it, 3 what is before or behind the @, 2 the first part of
- * a domain name behind it, 1 the beginning of that, 0 not. */
+/* Score how well a token matches a node name: 4 for the full name, 3 for the part before or after
+ * the @, 2 for leading labels of the host name, 1 for any other prefix of it, and 0 for no
+ * match. */
 static int fits(const char *name, const char *word, size_t len)
 {
 	const char *host = strchr(name, '@');
@@ -65,7 +66,8 @@ static int fits(const char *name, const char *word, size_t len)
 	return host[1 + len] == '\0' ? 3 : host[1 + len] == '.' ? 2 : 1;
 }
 
-/* The place of the member that is meant; NOBODY: complained. */
+/* Return the index of the member that a token names, or ALL_OTHERS for "*". Records an error and
+ * returns NO_MEMBER if there is no unique match. */
 static int find(struct spec *s, const char *word, size_t len)
 {
 	int best = 0;
@@ -102,7 +104,7 @@ static void kill(struct spec *s, const char *word, size_t len)
 		complain(s, "name the members that die");
 }
 
-/* "a>b" */
+/* Parse a one-way block, "a>b". */
 static void block(struct spec *s, const char *word, size_t len)
 {
 	const char *arrow = memchr(word, '>', len);
@@ -137,7 +139,7 @@ static void split(struct spec *s, const int side[MEMBERS_MAX])
 	}
 }
 
-/* "a,b|c": word by word. */
+/* Parse a partition, such as "a,b|c". */
 static void sides(struct spec *s, const char *text, size_t len)
 {
 	int side[MEMBERS_MAX];
@@ -171,7 +173,7 @@ static void sides(struct spec *s, const char *text, size_t len)
 		split(s, side);
 }
 
-/* "a>b,-c" */
+/* Parse a comma-separated list of one-way blocks and crashes, such as "a>b,-c". */
 static void list(struct spec *s, const char *text, size_t len)
 {
 	for (size_t at = 0; at <= len && s->ok;) {

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-/* A time on the wire is at most this: sums of two never overflow. */
+/* Upper limit for decoded times, so that adding two of them cannot overflow. */
 #define TIME_MAX_US (INT64_MAX / 4)
 
 uint64_t wire_name_hash(const char *name)
@@ -16,7 +16,7 @@ uint64_t wire_name_hash(const char *name)
 	return hash;
 }
 
-/* --- Writing ------------------------------------------------------------------------- */
+/* --- Encoding -------------------------------------------------------------------------------- */
 
 void wire_put_head(struct buf *b, const struct wire_head *head)
 {
@@ -39,7 +39,8 @@ static void put_row(struct buf *b, const struct wire_row *row, size_t n)
 	buf_u64(b, row->version);
 	at = buf_extend(b, n * sizeof(uint32_t));
 	for (size_t i = 0; at != NULL && i < n; i++) {
-		/* The top bit says up, the rest is the age: ROW_AGE_MAX_MS needs 22 bits. */
+		/* The top bit is the up flag. The rest holds the age, which needs at most 22
+		 * bits. */
 		const uint32_t wire =
 		    htobe32((uint32_t)row->edges[i].up << 31 | row->edges[i].age_ms);
 
@@ -114,9 +115,9 @@ void wire_put_outdated(struct buf *b, const struct wire_outdated *outdated)
 	buf_u64(b, outdated->stored);
 }
 
-/* --- Reading ------------------------------------------------------------------------- */
+/* --- Decoding -------------------------------------------------------------------------------- */
 
-/* A byte that must be below `count`: booleans, enums and counts. */
+/* Decode a byte that must be less than count: a boolean, an enum or a length. */
 static enum status get_below(struct cursor *c, unsigned count, unsigned *ret)
 {
 	uint8_t byte;
@@ -127,7 +128,7 @@ static enum status get_below(struct cursor *c, unsigned count, unsigned *ret)
 	return ST_OK;
 }
 
-/* A count from 1 to MEMBERS_MAX. */
+/* Decode a member count, which must be between 1 and MEMBERS_MAX. */
 static enum status get_count(struct cursor *c, size_t *ret)
 {
 	unsigned n;
@@ -178,7 +179,7 @@ enum status wire_get_head(struct cursor *c, struct wire_head *ret)
 		return ST_MALFORMED;
 	head.type = (enum wire_type)type;
 	head.identity = (enum identity_state)identity;
-	/* No incarnation is 0, and exactly the empty ones belong to no cluster. */
+	/* A Raft ID is never 0, and the cluster ID is 0 if and only if the node is empty. */
 	if (head.raft_id == 0 || (head.identity == IDENTITY_EMPTY) != (head.cluster_id == 0))
 		return ST_MALFORMED;
 	*ret = head;
@@ -254,7 +255,7 @@ enum status wire_get_heartbeat(struct cursor *c, struct wire_heartbeat *ret)
 	heartbeat.started = started;
 	heartbeat.role = (enum raft_role)role;
 	heartbeat.disk_short = disk_short;
-	/* Far less than all of it, in most clusters. */
+	/* Copy only the rows in use, usually a small part of the struct. */
 	memcpy(ret, &heartbeat,
 	       offsetof(struct wire_heartbeat, rows) + heartbeat.n * sizeof heartbeat.rows[0]);
 	return ST_OK;
@@ -272,7 +273,7 @@ enum status wire_get_hello(struct cursor *c, struct wire_hello *ret)
 		if (get_name(c, hello.names[i]) != ST_OK)
 			return ST_MALFORMED;
 	}
-	/* Early releases say nothing of versions; what later ones say behind is not for us. */
+	/* Early releases omit the version fields. Ignore any fields that later releases append. */
 	if (c->left > 0 &&
 	    (cursor_u32(c, &hello.takes) != ST_OK || cursor_u32(c, &hello.state) != ST_OK ||
 	     cursor_u8(c, &regrowing) != ST_OK))
@@ -327,7 +328,7 @@ enum status wire_get_outdated(struct cursor *c, struct wire_outdated *ret)
 	return ST_OK;
 }
 
-/* --- About members that come and go -------------------------------------------------- */
+/* --- Membership messages --------------------------------------------------------------------- */
 
 void wire_put_roster(struct buf *b, const struct wire_roster *roster)
 {
@@ -386,9 +387,9 @@ enum status wire_get_petition(struct cursor *c, struct wire_petition *ret)
 	return ST_OK;
 }
 
-/* --- About processes that ended ------------------------------------------------------ */
+/* --- Crash detection messages ---------------------------------------------------------------- */
 
-/* One end of a connection: 32 bits of address, 16 of port. */
+/* Width of an encoded endpoint: a 32-bit address and a 16-bit port. */
 #define END_BITS 48
 
 void wire_put_ends(struct buf *b, const struct wire_ends *ends)

@@ -1,8 +1,8 @@
-/* Messages between members: what they say and how they look as bytes.
+/* Cluster messages exchanged between nodes, and their binary encoding.
  *
- * Everything that arrives is hostile until decoded: every field is checked for range, every
- * count for its limit, and nothing may be left over. Format version 1, big-endian; written
- * down in doc/protocol/cluster-messages.md. */
+ * All input is untrusted: the decoders check the range of every field and count, and reject
+ * trailing bytes except in a hello. The format (version 1, big-endian) is specified in
+ * doc/protocol/cluster-messages.md. */
 #ifndef CLUSTER_WIRE_H
 #define CLUSTER_WIRE_H
 
@@ -20,79 +20,87 @@
 
 enum { WIRE_VERSION = 2 };
 
-/* A row nobody has reported yet. */
+/* Value of wire_row.age_ms for a reachability matrix row that is unknown or has expired. */
 #define WIRE_AGE_UNKNOWN UINT32_MAX
 
 enum wire_type {
-	WIRE_HEARTBEAT = 1, /* heartbeat: promise, lease, round, view */
-	WIRE_HELLO = 2,     /* the names that the sender expects at founding */
-	WIRE_FOUND = 3,     /* the founding record */
-	WIRE_JOIN = 4,      /* the leader admits the receiver */
-	WIRE_OUTDATED = 5,  /* the receiver's disk is older than what it told before */
-	WIRE_ROSTER = 6,    /* to an empty node: the members there are */
-	WIRE_REMOVED = 7,   /* the receiver's incarnation is no member any more */
-	WIRE_PETITION = 8,  /* from an empty node: it was started to join */
-	WIRE_ENDS = 9,      /* the link's ends, as the sender's system names them */
-	WIRE_ENDED = 10,    /* a member's process is dead: the sender saw its system say so */
+	WIRE_HEARTBEAT = 1, /* promise, lease, confirmation round and reachability */
+	WIRE_HELLO = 2,     /* the members that the sender expects at bootstrap */
+	WIRE_FOUND = 3,     /* the initial cluster configuration */
+	WIRE_JOIN = 4,      /* the leader admits the receiver to the cluster */
+	WIRE_OUTDATED = 5,  /* the receiver's disk has reverted to an older state */
+	WIRE_ROSTER = 6,    /* the current members, sent to an empty node */
+	WIRE_REMOVED = 7,   /* the receiver was removed from the cluster */
+	WIRE_PETITION = 8,  /* an empty node requests to join */
+	WIRE_ENDS = 9,      /* the link's socket addresses, as the sender sees them */
+	WIRE_ENDED = 10,    /* a member's host reported that its process exited */
 };
 
-/* Starts every message: who speaks. */
+/* Header of every cluster message. Gives the message type and identifies the sender. */
 struct wire_head {
 	enum wire_type type;
-	uint64_t cluster_id;          /* 0 while EMPTY */
-	uint64_t raft_id;             /* the sender's incarnation, never 0 */
-	uint64_t boot;                /* its boot counter */
-	uint64_t run;                 /* random per process: tells two starts of one boot apart */
-	enum identity_state identity; /* EMPTY: waiting to found or to be admitted */
+	uint64_t cluster_id;          /* 0 while identity is IDENTITY_EMPTY */
+	uint64_t raft_id;             /* identifies the sender's incarnation; never 0 */
+	uint64_t boot;                /* the sender's persistent start counter */
+	uint64_t run;                 /* random per process; distinguishes starts with equal counters */
+	enum identity_state identity; /* IDENTITY_EMPTY until bootstrapped or admitted */
 };
 
+/* One cell of the reachability matrix: the state of one direction between two members. */
 struct wire_edge {
-	bool up;         /* the row's member hears the column's */
-	uint32_t age_ms; /* since when it is so, at most ROW_AGE_MAX_MS */
+	bool up;         /* the row's member receives heartbeats from the column's member */
+	uint32_t age_ms; /* time since up last changed, at most ROW_AGE_MAX_MS */
 };
 
-/* What one member hears of all others: a row of the reachability matrix. */
+/* One row of the reachability matrix: the peers from which one member receives heartbeats. */
 struct wire_row {
-	uint32_t age_ms;  /* since that member said so; WIRE_AGE_UNKNOWN: it never did */
-	uint64_t version; /* that member's own send time: a relayed row cannot look newer */
+	uint32_t age_ms;  /* time since that member reported the row, or WIRE_AGE_UNKNOWN */
+	/* that member's send time, so that relaying cannot make a row newer */
+	uint64_t version;
 	struct wire_edge edges[MEMBERS_MAX];
 };
 
+/* Body of the periodic heartbeat between nodes. Used for failure detection, clock offset estimation
+ * and the leader lease. */
 struct wire_heartbeat {
-	bool ask;                 /* answer at once */
-	enum cluster_state state; /* the sender's life cycle */
-	int64_t sent_us;          /* the sender's clock when it sent this; > 0 */
-	int64_t echo_us; /* newest sent_us it has from the receiver on this link; 0: none */
-	int64_t held_us; /* since that one arrived */
-	int64_t wall_us; /* the sender's wall clock at sent_us; 0: not told */
+	bool ask;                 /* the receiver should reply immediately */
+	enum cluster_state state; /* the sender's lifecycle state */
+	int64_t sent_us;          /* send time on the sender's monotonic clock; > 0 */
+	int64_t echo_us; /* latest sent_us received on this link, or 0 if none */
+	int64_t held_us; /* time since the echoed heartbeat arrived */
+	int64_t wall_us; /* the sender's wall clock at sent_us, or 0 if not reported */
 
-	bool started; /* its consensus runs; all to view_hash is zero until then */
+	bool started; /* Raft is running; if not, the Raft fields below are zero */
 	enum raft_role role;
 	uint64_t term;
-	uint64_t leader_id; /* 0: none known */
+	uint64_t leader_id; /* 0 if no leader is known */
 	uint64_t commit;
 	uint64_t applied;
 	uint64_t last_stored;
-	bool disk_short;       /* it takes no more: no space in reserve, gone, or it hangs */
-	uint64_t round;        /* leader: newest opened in term; follower: newest heard of it */
-	int64_t promise_us;    /* follower: it will refuse other candidates for this long */
-	int64_t lease_left_us; /* leader: its lease; <= 0: none */
+	bool disk_short;       /* the sender's disk is low on space, missing or stalled */
+	/* latest confirmation round started (leader) or seen (follower) this term */
+	uint64_t round;
+	int64_t promise_us;    /* follower only: how long it will reject other candidates */
+	int64_t lease_left_us; /* leader only: remaining lease time; <= 0 if it has no lease */
 
-	uint64_t view_hash;          /* of the members that the sender hears */
-	size_t n;                    /* members in its matrix */
-	uint64_t names[MEMBERS_MAX]; /* wire_name_hash() of each */
+	uint64_t view_hash;          /* hash of the set of nodes that are reachable for the sender */
+	size_t n;                    /* number of members in the matrix */
+	uint64_t names[MEMBERS_MAX]; /* wire_name_hash() of each member's name */
 	struct wire_row rows[MEMBERS_MAX];
 };
 
+/* Body of the hello message sent on a new link: the sender's bootstrap settings and state format
+ * versions. */
 struct wire_hello {
-	uint32_t promise_max_ms; /* longest promise the sender is configured for */
-	size_t n;                /* expected members, sender included */
+	uint32_t promise_max_ms; /* the sender's configured maximum promise duration */
+	size_t n;                /* number of expected members, including the sender */
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
-	uint32_t takes; /* newest state version that the sender takes; 0: an early release */
-	uint32_t state; /* version of its cluster's state; 0: it has none */
-	bool regrowing; /* its cluster was recovered, and has not its old size again */
+	uint32_t takes; /* highest supported state version; 0 from early releases */
+	uint32_t state; /* its cluster's current state version, or 0 if it has no state */
+	bool regrowing; /* its cluster was recovered and is not yet back to full size */
 };
 
+/* Body of a bootstrap message: the ID and initial members of a new cluster. */
 struct wire_found {
 	uint64_t cluster_id;
 	uint32_t promise_max_ms;
@@ -103,44 +111,56 @@ struct wire_found {
 	} members[MEMBERS_MAX];
 };
 
+/* Body of a join message, with which the leader admits the receiver to the cluster. */
 struct wire_join {
-	uint64_t raft_id; /* the admitted incarnation: the receiver's own */
+	uint64_t raft_id; /* the receiver's Raft ID */
 	uint32_t promise_max_ms;
 };
 
+/* Body of a message telling the receiver that its data directory is older than the state it
+ * reported earlier. */
 struct wire_outdated {
-	uint64_t raft_id; /* whose disk it is about: the receiver's own */
-	uint64_t boot;    /* highest boot counter it ever announced */
-	uint64_t run;     /* the process that announced it; 0: not remembered */
-	uint64_t stored;  /* committed entries that it had stored for certain */
+	uint64_t raft_id; /* the receiver's Raft ID */
+	uint64_t boot;    /* highest start counter that the receiver has announced */
+	uint64_t run;     /* the process that announced it, or 0 if unknown */
+	uint64_t stored;  /* committed index that the receiver is known to have persisted */
 };
 
+/* Body of a message that lists the current members for a node that has not joined yet. */
 struct wire_roster {
 	size_t n;
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
 };
 
+/* Body of a message telling the receiver that it was removed from the cluster. */
 struct wire_removed {
-	uint64_t raft_id; /* the receiver's own */
-	uint64_t commit;  /* index up to which the leader's log is committed without it */
+	uint64_t raft_id; /* the receiver's Raft ID */
+	uint64_t commit;  /* the leader's commit index, at which the receiver is not a member */
 };
 
+/* Body of a request to join the cluster, sent by a node with an empty data directory. */
 struct wire_petition {
-	bool voter; /* it wants to vote; else it will be a standby */
+	bool voter; /* join as a voter rather than as a standby */
 };
 
+/* The socket addresses of a link as the sender sees them. The receiver compares them with its own
+ * to detect a proxy or NAT between the nodes. */
 struct wire_ends {
-	uint64_t own;   /* the sender's end: as struct link_ends */
-	uint64_t other; /* the receiver's end */
+	uint64_t own;   /* the sender's address and port, encoded as in struct link_ends */
+	uint64_t other; /* the receiver's address and port */
 };
 
+/* Body of a message reporting that a member's process is known to have exited. */
 struct wire_ended {
-	uint64_t raft_id; /* the dead process was this incarnation ... */
-	uint64_t run;     /* ... and this process of it */
+	uint64_t raft_id; /* the member's Raft ID */
+	uint64_t run;     /* random ID of the process that exited */
 };
 
+/* Return the 64-bit FNV-1a hash of a node name, which identifies the node in heartbeats. */
 uint64_t wire_name_hash(const char *name);
 
+/* Encoders for cluster messages. Each appends to b; a message is a header followed by one body.
+ * Check buf_status() afterwards for errors. */
 void wire_put_head(struct buf *b, const struct wire_head *head);
 void wire_put_heartbeat(struct buf *b, const struct wire_heartbeat *heartbeat);
 void wire_put_hello(struct buf *b, const struct wire_hello *hello);

@@ -10,7 +10,7 @@
 #include "config/config_internal.h"
 #include "store/store.h"
 
-enum { DIAGNOSTIC_TEXT_MAX = 1536 }; /* a path, a bad value and the rule with its remedy */
+enum { DIAGNOSTIC_TEXT_MAX = 1536 }; /* fits a path, the invalid value, the rule and the fix */
 
 void config_say(struct config *c, enum config_severity severity, const char *fmt, ...)
 {
@@ -105,7 +105,7 @@ static void set_defaults(struct config *c)
 		if (config_keys[i].initial != NULL)
 			st = config_parse(&config_keys[i], config_keys[i].initial, &c->values, why,
 			                  sizeof why);
-		assert(st == ST_OK); /* a default keeps its own rule */
+		assert(st == ST_OK); /* built-in defaults must be valid */
 	}
 }
 
@@ -131,7 +131,7 @@ static void derive(struct config *c, const void *field, const char *where)
 	}
 }
 
-/* Complete a name without host, or make the default one. */
+/* Append the host to a node name that lacks one, or derive the default name. */
 static void finish_name(const struct config_input *in, struct config *c)
 {
 	struct node_config *v = &c->values;
@@ -201,7 +201,7 @@ bool config_quorum_warning(const struct node_config *v, char *ret, size_t cap)
 	const size_t majority = v->n_expected / 2 + 1;
 	const size_t by_size = v->quorum_size / 2 + 1;
 
-	/* Who is started to join expects no more than somebody to ask. */
+	/* A joining node needs only one seed to contact, so its seed list may be incomplete. */
 	if (v->alone || v->quorum_size == v->n_expected || v->join != 0)
 		return false;
 	config_put(ret, cap,
@@ -257,7 +257,8 @@ static void finish_interface(const struct config_input *in, struct config *c)
 	if (host == NULL || !in->host->resolve(in->host->arg, host + 1, own, sizeof own) ||
 	    !in->host->is_local(in->host->arg, own) ||
 	    (strchr(own, ':') == NULL) != (strchr(given, ':') == NULL))
-		own[0] = '\0'; /* or of the other kind, which not all peers may reach */
+		/* includes the other address family, which some peers may not reach */
+		own[0] = '\0';
 	memcpy(v->dist_interface, own, sizeof own);
 	config_say(c, DIAGNOSTIC_WARNING,
 	           "dist_interface %s (inet_dist_use_interface) is not an address of this machine; "
@@ -273,7 +274,7 @@ struct rule {
 	const char *text;
 };
 
-/* Rules between keys. */
+/* Check the constraints that involve more than one setting. */
 static void check_together(struct config *c)
 {
 	const struct node_config *v = &c->values;

@@ -1,13 +1,13 @@
-/* What a node runs with: one table of keys drives parsing, limits, help and printing.
+/* Node configuration. One table of keys drives parsing, limits, help and printing.
  *
- * Sources, each stronger than the one before: built-in default, releases/<version>/sys.config,
- * releases/<version>/vm.args, the environment, the command line. Every source ends in the same
- * setter, which takes text; so a value means the same wherever it is written.
+ * Sources, in increasing order of precedence: built-in defaults, releases/<version>/sys.config,
+ * releases/<version>/vm.args, the environment and the command line. All sources pass text to the
+ * same setter, so a value has the same meaning wherever it is set.
  *
- * Nothing here logs or exits: what is wrong or worth knowing is collected as diagnostics, each
- * naming the input, where it was set, the rule and the remedy.
+ * This module never logs or exits. It collects errors, warnings and notes as diagnostics, each of
+ * which gives the input, its location, the violated rule and the fix.
  *
- * Reference: doc/reference/configuration.md (generated from the table). */
+ * See doc/reference/configuration.md, which is generated from the table. */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
 
@@ -20,24 +20,28 @@
 #include "cluster/limits.h"
 #include "config/limits.h"
 
+/* How the leader serves reads: after a quorum confirms its leadership, or directly while it holds a
+ * lease. */
 enum config_reads { READS_CONFIRMED, READS_LEASE };
+
+/* What a node does if its data on disk is corrupt: rejoin the cluster without it, or exit. */
 enum config_damaged { DAMAGED_REJOIN, DAMAGED_STOP };
 enum config_log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
-/* All effective values. Durations are in the unit that the field's name ends with. */
+/* The effective settings of a node. The suffix of a duration field gives its unit. */
 struct node_config {
 	char node_name[NODE_NAME_MAX];          /* name@host */
-	bool short_names;                       /* the host part has no dot: Erlang's -sname */
-	char cookie[CONFIG_COOKIE_MAX];         /* the cluster's secret: never print it */
-	char seeds[MEMBERS_MAX][NODE_NAME_MAX]; /* expected members as given, duplicates removed */
+	bool short_names;                       /* the host part has no dot, as with Erlang's -sname */
+	char cookie[CONFIG_COOKIE_MAX];         /* the cluster's shared secret; never print it */
+	char seeds[MEMBERS_MAX][NODE_NAME_MAX]; /* seed_nodes without duplicates */
 	size_t n_seeds;
 	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* seeds and this node, sorted by name */
 	size_t n_expected;
-	uint32_t quorum_size; /* effective: 1 when neither seeds nor a quorum size were given */
-	bool alone;           /* a cluster of its own: no fault tolerance */
+	uint32_t quorum_size; /* cluster size; 1 if neither this nor seed_nodes is set */
+	bool alone;           /* single-node cluster without fault tolerance */
 	int64_t shutdown_delay_ms;
 	bool force_shutdown;
-	int64_t standby_after_ms; /* 0: never */
+	int64_t standby_after_ms; /* 0 disables automatic standby promotion */
 	uint32_t join;            /* enum join_wish */
 	int64_t start_period_ms;
 	char data_dir[CONFIG_PATH_MAX];
@@ -47,13 +51,13 @@ struct node_config {
 	int64_t log_file_bytes;
 	uint32_t log_files;
 	uint32_t net_ticktime_s;
-	char dist_interface[CONFIG_ADDRESS_MAX];   /* address to listen on; "" = all */
-	uint32_t client_port;                      /* of the client channel; 0: none */
-	char client_interface[CONFIG_ADDRESS_MAX]; /* address of the same; "" = all */
-	uint32_t http_port;                        /* metrics and health; 0: none */
-	char http_interface[CONFIG_ADDRESS_MAX];   /* address of the same; "" = all */
-	uint32_t http_connections;                 /* requests and streams that keep their places */
-	bool metrics_network;                      /* /metrics tells the kernel's counters */
+	char dist_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
+	uint32_t client_port;                      /* client channel port; 0 disables it */
+	char client_interface[CONFIG_ADDRESS_MAX]; /* listen address, or "" for all */
+	uint32_t http_port;                        /* MCP, metrics and health checks; 0 disables HTTP */
+	char http_interface[CONFIG_ADDRESS_MAX];   /* listen address, or "" for all */
+	uint32_t http_connections;                 /* limit on non-evictable requests and streams */
+	bool metrics_network;                      /* export the kernel's network counters in /metrics */
 	uint32_t dist_listen_min;
 	uint32_t dist_listen_max;
 	uint32_t epmd_port;
@@ -62,151 +66,176 @@ struct node_config {
 	uint32_t member_silence_ms;
 	uint32_t election_ms; /* election timeout, lower bound */
 	uint32_t
-	    election_max_ms; /* largest base timeout that adapting may choose; libraft draws
-	                        from [base, 2 * base), so no promise is longer than twice this */
+	    election_max_ms; /* Upper bound of the adaptive base election timeout. libraft picks a timeout in [base, 2 * base), so no promise lasts longer than twice this value. */
 	uint32_t lease_guard_ms;
 	uint32_t request_timeout_ms;
-	uint32_t reads;       /* enum config_reads */
-	uint32_t damaged_log; /* enum config_damaged */
+	uint32_t reads;       /* enum config_read_mode */
+	uint32_t damaged_log; /* enum config_damage_policy */
 	uint32_t snapshot_threshold;
 	uint32_t snapshot_trailing;
-	int64_t audit_interval_ms;         /* 0: only when asked, and after a heal not either */
-	int64_t scrub_interval_ms;         /* 0: never */
-	uint32_t state_version_max;        /* newest version of the state that this node takes */
-	int64_t hung_after_ms;             /* a loop that stands still for so long is not alive */
-	int64_t session_bytes;             /* that one session may have; the leader's counts */
-	int64_t value_bytes;               /* of one text in the state; the leader's counts */
-	uint32_t principal_sessions;       /* that one principal may have; the leader's counts */
-	char mcp_file[CONFIG_PATH_MAX];    /* what MCP clients find here; "": nothing */
-	char mcp_config[CONFIG_PATH_MAX];  /* MCP servers to put behind it; "": none */
-	char mcp_skills[CONFIG_PATH_MAX];  /* folder with skills for them; "": none */
-	char runbooks[CONFIG_PATH_MAX];    /* the release's own skills; "": no release around */
-	bool mcp_operator;                 /* MCP clients may look at the cluster */
-	bool mcp_operator_changes;         /* ... and change it */
-	bool mcp_open;                     /* to who is not on this host, without a token */
-	char mcp_token[CONFIG_COOKIE_MAX]; /* that MCP clients show; "": none */
-	char mcp_hosts[CONFIG_PATH_MAX];   /* names of this service for them, beside localhost */
-	int64_t mcp_session_ms;            /* that nobody uses; 0: for ever */
+	/* 0 disables automatic checks, even after a partition heals */
+	int64_t audit_interval_ms;
+	int64_t scrub_interval_ms;         /* 0 disables scrubbing */
+	uint32_t state_version_max;        /* highest state version this node accepts */
+	int64_t hung_after_ms;             /* /livez fails if the event loop stalls this long */
+	int64_t session_bytes;             /* size limit per session; the leader's value applies */
+	int64_t value_bytes;               /* size limit per stored value; the leader's value applies */
+	uint32_t principal_sessions;       /* limit per principal; the leader's value applies */
+	char mcp_file[CONFIG_PATH_MAX];    /* tool, resource and prompt definitions, or "" */
+	char mcp_config[CONFIG_PATH_MAX];  /* upstream definitions, or "" */
+	char mcp_skills[CONFIG_PATH_MAX];  /* skills directory, or "" */
+	char runbooks[CONFIG_PATH_MAX];    /* bundled skills, or "" outside a release */
+	bool mcp_operator;                 /* expose read-only admin tools to MCP clients */
+	bool mcp_operator_changes;         /* expose admin tools that modify the cluster */
+	bool mcp_open;                     /* accept remote clients without a token */
+	char mcp_token[CONFIG_COOKIE_MAX]; /* required bearer token, or "" */
+	char mcp_hosts[CONFIG_PATH_MAX];   /* Host and Origin names besides localhost */
+	int64_t mcp_session_ms;            /* 0 means that sessions never expire */
 
 	/* The node belongs to `erlmcp serve` or `erlmcp stdio`: it listens on loopback only and
 	 * serves the user who started it. Deliberately not a configuration key. */
 	bool local;
-	const char *default_state; /* their --state option, borrowed from argv; NULL: not given */
+	const char *default_state; /* --state option (borrowed from argv), or NULL */
 };
 
+/* The type of a setting, which determines its syntax and the C type of its field in struct
+ * node_config. */
 enum config_type {
 	CONFIG_BOOL,     /* bool */
 	CONFIG_INT,      /* uint32_t within [min, max] */
 	CONFIG_DURATION, /* int64_t in ms; written in seconds, or with a unit ms, s, m, h */
-	CONFIG_SIZE,     /* int64_t in bytes; written plainly or with K, M, G (powers of 1024) */
+	CONFIG_SIZE,     /* int64_t in bytes; optional suffix K, M or G (powers of 1024) */
 	CONFIG_STRING,   /* char[max] */
 	CONFIG_NODE,     /* char[NODE_NAME_MAX] */
-	CONFIG_NODES,    /* seeds, n_seeds */
-	CONFIG_ADDRESS,  /* char[CONFIG_ADDRESS_MAX]; as usual, or as an Erlang tuple */
+	CONFIG_NODES,    /* list stored in seeds and n_seeds */
+	CONFIG_ADDRESS,  /* char[CONFIG_ADDRESS_MAX]; IP literal or Erlang tuple */
 	CONFIG_ENUM,     /* uint32_t: index into choices */
 };
 
+/* Where a setting's value comes from, in increasing order of precedence. */
 enum config_source {
 	SOURCE_DEFAULT,
-	SOURCE_DERIVED, /* follows from other values or the machine */
+	SOURCE_DERIVED, /* computed from other settings or from the host */
 	SOURCE_SYS_CONFIG,
 	SOURCE_VM_ARGS,
 	SOURCE_ENVIRONMENT,
 	SOURCE_COMMAND_LINE,
 };
 
+/* Describes one setting: its name in each source, type, limits, default and help text. */
 struct config_key {
-	const char *name; /* in sys.config {erlmcp,[{name,Value}]} and, with dashes, as --name */
+	const char *name; /* key in sys.config and, with dashes, the command-line option */
 	enum config_type type;
-	size_t offset;              /* of the field in struct node_config */
-	int64_t min;                /* INT: as stored; DURATION: ms; SIZE: bytes */
-	int64_t max;                /* STRING: capacity */
-	const char *const *choices; /* ENUM: NULL-terminated */
-	const char *initial;        /* default in its written form; NULL: derived */
+	size_t offset;              /* offset of the field in struct node_config */
+	int64_t min;                /* lower bound, in ms for durations and bytes for sizes */
+	int64_t max;                /* upper bound, or the buffer size for CONFIG_STRING */
+	const char *const *choices; /* NULL-terminated values of a CONFIG_ENUM */
+	const char *initial;        /* default as text, or NULL if it is derived */
 	const char *env;            /* environment variable, or NULL */
-	const char *flag;           /* vm.args flag of its own ("-setcookie"), or NULL */
+	const char *flag;           /* dedicated vm.args flag such as "-setcookie", or NULL */
 	const char *kernel;         /* parameter of Erlang's kernel application, or NULL */
-	const char *unit;           /* of a plain number, for help; or NULL */
-	const char *help;           /* one sentence */
+	const char *unit;           /* unit of an integer, shown in help; may be NULL */
+	const char *help;           /* description shown in help */
 	bool secret;                /* value is never shown */
-	bool no_option;             /* not on the command line, where others can read it */
+	bool no_option;             /* rejected on the command line, which other users can read */
 };
 
-/* The table. Its order is the order of help and printing. */
+/* All settings, in the order in which they are documented and printed. */
 extern const struct config_key config_keys[];
 extern const size_t config_n_keys;
 
 enum config_severity { DIAGNOSTIC_NOTE, DIAGNOSTIC_WARNING, DIAGNOSTIC_ERROR };
 
+/* An error, warning or note produced while loading the configuration. */
 struct config_diagnostic {
 	enum config_severity severity;
-	char *text; /* one line; owned */
+	char *text; /* single line, freed by config_close() */
 };
 
-/* Where one key's value comes from. */
+/* The source and location that supplied a setting's value. */
 struct config_origin {
 	enum config_source source;
 	char where[CONFIG_WHERE_MAX]; /* "vm.args:12:9", "ERLMCP_QUORUM_SIZE", ... */
 };
 
-/* How config_load() asks the machine; tests give their own. */
+/* Host name and address lookups used by config_load(). Tests substitute their own
+ * implementation. */
 struct config_host {
 	void *arg;
-	/* This machine's name, possibly without a domain. */
+	/* Write this machine's host name, which may be unqualified, to ret. */
 	enum status (*hostname)(void *arg, char *ret, size_t cap);
-	/* True when host resolves to an address; first one as text. */
+	/* Resolve host and write its first address to ret as text. Returns false on failure. */
 	bool (*resolve)(void *arg, const char *host, char *ret, size_t cap);
-	/* True when this machine can listen there: one of its own, or all. */
+	/* Return true if address belongs to this machine or is a wildcard address. */
 	bool (*is_local)(void *arg, const char *address);
 };
 
-/* The real machine. */
+/* Host name and address lookups backed by the operating system. */
 extern const struct config_host config_host_system;
 
+/* The files, environment and options that config_load() reads. All pointers are borrowed. */
 struct config_input {
-	const char *root;         /* release root, or NULL: no release around the binary */
-	const char *vm_args;      /* file named explicitly (must exist), or NULL */
-	const char *sys_config;   /* file named explicitly (must exist), or NULL */
-	char *const *environment; /* NAME=value..., NULL-terminated; or NULL */
+	const char *root;         /* release directory, or NULL if not running from a release */
+	const char *vm_args;      /* explicit path, which must exist, or NULL */
+	const char *sys_config;   /* explicit path, which must exist, or NULL */
+	char *const *environment; /* NULL-terminated NAME=value array, or NULL */
 	char *const *options;     /* --name VALUE or --name=VALUE */
 	size_t n_options;
-	bool create_cookie; /* make ~/.erlang.cookie when there is none */
+	bool create_cookie; /* create ~/.erlang.cookie if it is missing */
 	const struct config_host *host;
 };
 
+/* The result of config_load(): effective values, their origins and any diagnostics. Release it with
+ * config_close(). */
 struct config {
 	struct node_config values;
-	struct config_origin origins[CONFIG_KEYS_MAX]; /* in the order of config_keys */
+	struct config_origin origins[CONFIG_KEYS_MAX]; /* indexed like config_keys */
 	struct config_diagnostic diagnostics[CONFIG_DIAGNOSTICS_MAX];
 	size_t n_diagnostics;
-	size_t n_dropped; /* diagnostics beyond the limit */
+	size_t n_dropped; /* diagnostics that could not be stored */
 	size_t n_errors;
-	bool bad_options; /* some error is about the command line */
+	bool bad_options; /* at least one error concerns the command line */
 };
 
-/* Read all sources and check them against each other. ST_OK: values are usable, diagnostics
- * hold warnings and notes. ST_INVALID: diagnostics hold at least one error. ST_NOMEM.
- * Call config_close() in every case. */
+/* Read all configuration sources into *ret and validate the combined settings.
+ *
+ * Returns ST_OK if the values are usable (there may still be warnings and notes), ST_INVALID if the
+ * diagnostics include an error, or ST_NOMEM. The caller must call config_close() in every case. */
 CHECKED enum status config_load(const struct config_input *in, struct config *ret);
+
+/* Free the diagnostics and erase the cookie from memory. Does not free c itself. */
 void config_close(struct config *c);
 
-/* Effective values with their origin, one "key = value   (origin)" a line, or JSON. */
+/* Append the effective settings to b, one "key = value (origin)" per line. Secrets are shown as
+ * fingerprints. */
 void config_print(const struct config *c, struct buf *b);
+
+/* Append the effective settings, their origins and the diagnostics to b as JSON. Secret values are
+ * written as null. */
 void config_print_json(const struct config *c, struct buf *b);
 
-/* The table of keys for people, for machines, and for doc/reference/configuration.md. */
+/* Append plain-text help for all settings to b. */
 void config_help(struct buf *b);
+
+/* Append a JSON array that describes all settings to b. */
 void config_help_json(struct buf *b);
+
+/* Append the Markdown settings reference (doc/reference/configuration.md) to b. */
 void config_help_markdown(struct buf *b);
 
-/* The sentence about a quorum size that differs from the number of expected members (RB-008,
- * "False Positive"); false when they agree. For the log at start and for status. */
+/* If quorum_size differs from the number of expected members, write a warning for the startup log
+ * or status output to ret and return true (runbook RB-008, "False Positive"). Standalone and
+ * joining nodes are exempt. */
 bool config_quorum_warning(const struct node_config *values, char *ret, size_t cap);
 
+/* Return the display name of a source, such as "command line", as a static string. */
 const char *config_source_name(enum config_source source);
+
+/* Return "note", "warning" or "error" as a static string. */
 const char *config_severity_name(enum config_severity severity);
 
-/* True when s is a node name name@host; else *why names the rule. */
+/* Return true if s is a valid node name (name@host). Otherwise set *reason to a description of the
+ * violated rule. */
 bool config_is_node_name(const char *s, const char **why);
 
 #endif

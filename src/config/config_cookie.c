@@ -1,5 +1,5 @@
-/* ~/.erlang.cookie, read and made as Erlang does: the owner's only, letters A to Z. And what is
- * wrong with a cookie, wherever it comes from, without showing it. */
+/* Reads and creates ~/.erlang.cookie as Erlang does (owner-only permissions, letters A to Z), and
+ * validates cookies from any source without revealing them. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pwd.h>
@@ -12,7 +12,7 @@
 #include "config/config_internal.h"
 #include "os/atomic_file.h"
 
-enum { COOKIE_LETTERS = 20 }; /* as many as Erlang makes: 94 bits */
+enum { COOKIE_LETTERS = 20 }; /* same length as Erlang generates; 94 bits */
 
 static const char *home_of(const struct config_input *in)
 {
@@ -32,7 +32,7 @@ static bool random_letters(char *ret, size_t n)
 
 		if (getrandom(&byte, 1, 0) != 1)
 			return false;
-		/* 234 is the largest multiple of 26 in a byte: the letters stay equally likely. */
+		/* Avoid modulo bias: 234 is the largest multiple of 26 that fits in a byte. */
 		if (byte < 234)
 			ret[i++] = (char)('A' + byte % 26);
 	}
@@ -40,7 +40,8 @@ static bool random_letters(char *ret, size_t n)
 	return true;
 }
 
-/* Make the file. False when that fails, with errno; the file is whole or absent. */
+/* Create the cookie file with a random value. On failure, remove any partial file and return false
+ * with errno set. */
 static bool make_cookie(const char *path, char *ret)
 {
 	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0400);

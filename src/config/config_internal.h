@@ -1,50 +1,70 @@
-/* What the files of the configuration share, and nobody else needs. */
+/* Declarations private to the configuration module. */
 #ifndef CONFIG_CONFIG_INTERNAL_H
 #define CONFIG_CONFIG_INTERNAL_H
 
 #include "config/config.h"
 
-/* Add a diagnostic; beyond CONFIG_DIAGNOSTICS_MAX it is only counted. */
+/* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but
+ * not stored. */
 void config_say(struct config *c, enum config_severity severity, const char *fmt, ...) PRINTF(3, 4);
 
-/* Format into ret; text that does not fit is cut off: for names of places and for messages. */
+/* Like snprintf(), for locations and messages that may be silently truncated. */
 void config_put(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);
 
-/* Index of the key with this name, with dashes for underscores or not; -1: none. */
+/* Return the index in config_keys of the named setting, or -1 if it is unknown. Dashes in name
+ * match underscores. */
 int config_find(const char *name, size_t len);
 
-/* Parse text into the key's field. On failure *why names the rule and the remedy. */
+/* Parse text into the key's field in values. On failure, write the violated rule and the fix to
+ * reason. */
 CHECKED enum status config_parse(const struct config_key *key, const char *text,
                                  struct node_config *values, char *why, size_t why_cap);
 
-/* Append the field's written form, secrets included. */
+/* Append the key's value to b in configuration syntax. Secrets are not redacted. */
 void config_format(const struct config_key *key, const struct node_config *values, struct buf *b);
 
-/* Set key number k from a source; a bad value becomes an error, and the old value stays. A
- * source weaker than the present one changes nothing. */
+/* Set config_keys[k] from text and record its origin. An invalid value adds an error diagnostic and
+ * keeps the old value. Does nothing if the current value comes from a source of higher
+ * precedence. */
 void config_set(struct config *c, size_t k, enum config_source source, const char *where,
                 const char *text);
 
-/* The sources, each into c. Only ST_NOMEM is a failure; the rest is diagnostics. */
+/* Apply the settings in sys.config to c. Returns ST_OK or ST_NOMEM; all other problems are reported
+ * as diagnostics. */
 CHECKED enum status config_from_sys_config(const struct config_input *in, struct config *c);
+
+/* Apply the settings in vm.args to c. Returns ST_OK or ST_NOMEM; all other problems are reported as
+ * diagnostics. */
 CHECKED enum status config_from_vm_args(const struct config_input *in, struct config *c);
+
+/* Apply the environment variables to c, ignoring empty ones. Invalid values and unknown ERLMCP_
+ * variables are reported as diagnostics. */
 void config_from_environment(const struct config_input *in, struct config *c);
+
+/* Apply the command-line options to c. Errors add a diagnostic and set c->bad_options. */
 void config_from_options(const struct config_input *in, struct config *c);
 
-/* Find the cookie file's content, or make it. */
+/* Read ~/.erlang.cookie into c, creating the file if it is missing and in->create_cookie is set.
+ * Failures are reported as diagnostics. */
 void config_find_cookie(const struct config_input *in, struct config *c);
-/* Warn of what nobody sees: the cookie ends with a blank or a line end. */
+/* Add a warning if the cookie ends with whitespace, which is easy to overlook. */
 void config_check_cookie(struct config *c);
 
-/* Value of an environment variable in in->environment, or NULL. */
+/* Return the value of a variable in in->environment, or NULL if it is not set. */
 const char *config_getenv(const struct config_input *in, const char *name);
 
-/* Read a whole text file into b. ST_NOT_FOUND, ST_LIMIT, ST_NOMEM, or ST_IO with errno set. */
+/* Append the contents of a file to b. Returns ST_OK, ST_NOT_FOUND, ST_LIMIT if it does not fit,
+ * ST_NOMEM, or ST_IO with errno set. */
 CHECKED enum status config_read_file(const char *path, struct buf *b);
 
-/* Nearest key name, environment variable, kernel parameter. */
+/* Return the setting name closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_key(const char *word);
+
+/* Return the known environment variable closest to a misspelled word, or NULL if none is
+ * similar. */
 const char *config_nearest_env(const char *word);
+
+/* Return the Erlang kernel parameter closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_kernel(const char *word);
 
 /* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it

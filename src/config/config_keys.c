@@ -1,4 +1,4 @@
-/* The table of configuration keys. Adding a key is a line here and a field in node_config. */
+/* The table of settings. To add one, add an entry here and a field to struct node_config. */
 #include <stddef.h>
 
 #include "config/config.h"

@@ -1,4 +1,4 @@
-/* The known word that a misspelt one was probably meant to be. */
+/* Spelling suggestions for unknown setting names. */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -38,7 +38,7 @@ const char *config_nearest_env(const char *word)
 	static const char prefix[] = "ERLMCP_";
 	const char *found = spelling_nearest(word, key_env, config_n_keys);
 
-	/* Two of the variables have no prefix; people add one. */
+	/* Some variables have no ERLMCP_ prefix, and users may add it by mistake. */
 	if (found == NULL && strncmp(word, prefix, sizeof prefix - 1) == 0)
 		found = spelling_nearest(word + sizeof prefix - 1, key_env, config_n_keys);
 	return found;

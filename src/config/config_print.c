@@ -1,4 +1,4 @@
-/* The table of keys and the effective values, for people and for machines. */
+/* Formats the settings reference and the effective values as text, JSON or Markdown. */
 #include <ctype.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -32,7 +32,8 @@ static const char *secret_at(const struct config_key *key, const struct config *
 	return (const char *)&c->values + key->offset;
 }
 
-/* So that two hosts can be compared. Too short to tell a secret from its guesses, and slow. */
+/* Hash a secret so that operators can compare it between hosts. The hash is deliberately slow, and
+ * too short to confirm a guess. */
 static uint16_t fingerprint(const struct config_key *key, const char *secret)
 {
 	uint8_t bits[2] = {0};
@@ -82,7 +83,7 @@ static json_t *seeds_json(const struct config *c)
 	return list;
 }
 
-/* A value in JSON's own type: numbers and booleans bare, names as an array. */
+/* Convert a value to its natural JSON type: number, boolean, string or array of node names. */
 static json_t *value_json(const struct config_key *key, const struct config *c)
 {
 	json_t *j = NULL;
@@ -171,7 +172,7 @@ static void type_text(const struct config_key *key, struct buf *b)
 	}
 }
 
-/* Break text into lines of at most WRAP columns, each behind an indent. */
+/* Append text, indented and wrapped at WRAP_COLUMNS. */
 static void wrapped(const char *text, unsigned indent, struct buf *b)
 {
 	while (*text != '\0') {

@@ -1,5 +1,5 @@
-/* Three of the sources: sys.config, the environment, the command line. vm.args has its own
- * file, config_vm_args.c. */
+/* Reads settings from sys.config, the environment and the command line. vm.args is handled in
+ * config_vm_args.c. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +13,8 @@
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
 
-enum { SYS_CONFIG_MEMORY = 16 * 1024 * 1024 }; /* terms of a file of CONFIG_FILE_MAX bytes */
+/* arena size for parsing CONFIG_FILE_MAX bytes */
+enum { SYS_CONFIG_MEMORY = 16 * 1024 * 1024 };
 
 enum status config_read_file(const char *path, struct buf *b)
 {
@@ -34,7 +35,7 @@ enum status config_read_file(const char *path, struct buf *b)
 	return st;
 }
 
-/* ---- sys.config ---- */
+/* --- sys.config ------------------------------------------------------------------------------ */
 
 struct sys_config {
 	struct config *c;
@@ -61,7 +62,7 @@ static bool is_text(const struct term *t)
 	return term_text(t, text, sizeof text, &len) == ST_OK;
 }
 
-/* The written form of a value: what the same value looks like in the environment. */
+/* Convert an Erlang term to the text that the same value would have in an environment variable. */
 static void value_text(const struct term *t, struct buf *b)
 {
 	if (!is_text(t) && term_type(t) == TERM_CONS && term_length(t) > 0) {
@@ -203,7 +204,7 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 	return st;
 }
 
-/* ---- environment ---- */
+/* --- Environment ----------------------------------------------------------------------------- */
 
 const char *config_getenv(const struct config_input *in, const char *name)
 {
@@ -216,8 +217,8 @@ const char *config_getenv(const struct config_input *in, const char *name)
 	return NULL;
 }
 
-/* Variables with our prefix that are not keys: the programs' own, and those that Kubernetes
- * makes for a service of the same name. */
+/* Return true for ERLMCP_ variables that are not settings: those that the programs read directly,
+ * and those that Kubernetes injects for a service named erlmcp. */
 static bool is_other_variable(const char *name)
 {
 	static const char *const known[] = {"ERLMCP_ROOT", "ERLMCP_VM_ARGS", "ERLMCP_SYS_CONFIG",
@@ -262,7 +263,8 @@ void config_from_environment(const struct config_input *in, struct config *c)
 		const char *value =
 		    config_keys[i].env == NULL ? NULL : config_getenv(in, config_keys[i].env);
 
-		/* Compose files pass variables on that nobody set: empty is as good as unset. */
+		/* Treat empty as unset, because Docker Compose passes unset variables as empty
+		 * strings. */
 		if (value == NULL || value[0] == '\0')
 			continue;
 		config_put(where, sizeof where, "environment %s", config_keys[i].env);
@@ -272,7 +274,7 @@ void config_from_environment(const struct config_input *in, struct config *c)
 		check_variable(c, in->environment[i]);
 }
 
-/* ---- command line ---- */
+/* --- Command line ---------------------------------------------------------------------------- */
 
 static void set_option(struct config *c, const char *name, size_t len, const char *value)
 {

@@ -1,4 +1,4 @@
-/* The machine as the configuration asks it. */
+/* The config_host implementation that queries the operating system for host names and addresses. */
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Written forms of values: text to field and back, with the rule in words when it is broken. */
+/* Parsing and formatting of setting values. Parse errors describe the rule that was violated. */
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
@@ -11,8 +11,8 @@
 
 struct field {
 	const struct config_key *key;
-	const char *text; /* as written */
-	void *at;         /* in the node_config */
+	const char *text; /* text to parse */
+	void *at;         /* destination field within *values */
 	struct node_config *values;
 	char *why;
 	size_t why_cap;
@@ -173,7 +173,7 @@ bool config_is_node_name(const char *s, const char **why)
 	return true;
 }
 
-/* This node's own name may lack the host: config_load() completes it. */
+/* Parse this node's name. The host part is optional; config_load() adds it if it is missing. */
 static enum status parse_node(const struct field *f)
 {
 	const bool bare = strchr(f->text, '@') == NULL;
@@ -222,7 +222,7 @@ static enum status split_nodes(const struct field *into, char *text)
 	return st;
 }
 
-/* Commas or white space separate names; empty items are as if not written. */
+/* Parse a list of node names separated by commas or whitespace. Empty items are ignored. */
 static enum status parse_nodes(const struct field *f)
 {
 	struct node_config *fresh = calloc(1, sizeof *fresh);
@@ -245,7 +245,7 @@ static enum status parse_nodes(const struct field *f)
 	return st;
 }
 
-/* A number of 16 bits as Erlang writes it, 64768 or 16#fd00, with white space around it. */
+/* Parse a 16-bit integer in Erlang syntax (64768 or 16#fd00), skipping surrounding whitespace. */
 static bool tuple_part(const char **text, unsigned *ret)
 {
 	static const char blanks[] = " \t";
@@ -263,8 +263,8 @@ static bool tuple_part(const char **text, unsigned *ret)
 	return value <= UINT16_MAX;
 }
 
-/* {A,B,C,D} as Erlang writes an IPv4 address, or {A,B,C,D,E,F,G,H} one of IPv6: to the usual form.
- */
+/* Convert an Erlang address tuple, {A,B,C,D} for IPv4 or {A,B,C,D,E,F,G,H} for IPv6, to standard
+ * notation. */
 static bool tuple_address(const char *text, char *ret, size_t cap)
 {
 	unsigned p[8] = {0};

@@ -1,5 +1,5 @@
-/* What the flags of vm.args mean here: ours are taken, Erlang's others are named and ignored,
- * unknown ones get a warning with the nearest known flag. */
+/* Applies the flags in vm.args to the configuration. Other Erlang flags are reported and ignored.
+ * An unknown flag produces a warning that suggests the closest known one. */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
@@ -10,14 +10,14 @@
 #include "config/config_internal.h"
 #include "config/vmargs.h"
 
-enum { VM_ARGS_MEMORY = 8 * 1024 * 1024 }; /* words of a file of CONFIG_FILE_MAX bytes */
+enum { VM_ARGS_MEMORY = 8 * 1024 * 1024 }; /* enough to parse a file of CONFIG_FILE_MAX bytes */
 
 struct reader {
 	const struct config_input *in;
 	struct config *c;
 	struct vmargs args;
 	const char *path;
-	bool set[CONFIG_KEYS_MAX]; /* keys this file has set already */
+	bool set[CONFIG_KEYS_MAX]; /* keys already set by this file */
 };
 
 struct flag {
@@ -25,7 +25,7 @@ struct flag {
 	void (*take)(struct reader *r, size_t at, size_t end);
 };
 
-/* Parameters of Erlang's kernel application that have no meaning here, and why. */
+/* An Erlang kernel parameter that erlmcp ignores, with the explanation shown to the user. */
 struct explained {
 	const char *name;
 	enum config_severity severity;
@@ -53,7 +53,7 @@ static const struct explained explained_kernel[] = {
     {"shell_history", DIAGNOSTIC_NOTE, "there is no shell"},
 };
 
-/* Flags of erl that a release's vm.args may hold and that mean nothing here. */
+/* Flags of erl that may appear in a release's vm.args and have no effect in erlmcp. */
 static const char *const ignored_flags[] = {"-heart",
                                             "-noshell",
                                             "-noinput",
@@ -128,7 +128,7 @@ static void set_key(struct reader *r, int k, size_t at, const char *text)
 	config_set(r->c, (size_t)k, SOURCE_VM_ARGS, where, text);
 }
 
-/* True when the flag has exactly one value; else says what is wrong. */
+/* Return true if the flag has exactly one value. Otherwise report an error and return false. */
 static bool one_value(struct reader *r, size_t at, size_t end)
 {
 	if (end == at + 1) {
@@ -190,7 +190,7 @@ static void take_cookie(struct reader *r, size_t at, size_t end)
 		set_key(r, config_find("cookie", 6), at + 1, word_at(r, at + 1)->text);
 }
 
-/* -env NAME VALUE: a variable as if from the environment; the real environment is stronger. */
+/* Handle -env NAME VALUE like an environment variable. The real environment takes precedence. */
 static void take_env(struct reader *r, size_t at, size_t end)
 {
 	const char *name;
@@ -296,7 +296,7 @@ static const char *flag_name(size_t i)
 	return i < FLAGS ? flags[i].name : ignored_flags[i - FLAGS];
 }
 
-/* A flag without meaning here. A value that starts a line is not its value but nonsense. */
+/* Report an ignored flag. A value at the start of a later line is stray text, and is an error. */
 static void ignore(struct reader *r, size_t at, size_t end)
 {
 	for (size_t i = at + 1; i < end; i++) {

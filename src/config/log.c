@@ -18,26 +18,26 @@
 #include "os/async_writer.h"
 
 enum {
-	TEXT_CUT = 512,     /* even with every byte escaped, a line stays below LOG_LINE_MAX */
-	TERMINAL_PART = 64, /* has room when poll() says that there is some */
+	TEXT_CUT = 512,     /* fits in LOG_LINE_MAX even if every byte is escaped */
+	TERMINAL_PART = 64, /* bytes a terminal accepts whenever poll() reports POLLOUT */
 };
 
 struct log {
 	enum log_level level;
 	bool json;
-	int fd;         /* standard output or the file */
-	bool file;      /* fd is a file of ours, to be rotated */
+	int fd;         /* standard output or the log file */
+	bool file;      /* fd is the log file, which is rotated */
 	bool may_block; /* fd is a pipe, socket or terminal */
 	bool terminal;
-	bool torn;    /* the terminal took the last line in part */
-	int64_t size; /* bytes in the file */
+	bool torn;    /* the last line reached the terminal only in part */
+	int64_t size; /* current file size in bytes */
 	int64_t file_bytes;
 	unsigned files;
-	struct write_behind *behind;  /* its thread has fd and size; NULL: fd is no file */
-	atomic_uint_fast64_t dropped; /* lines lost since the last one that was written */
-	struct buf line;              /* the line being made; kept to spare allocations */
+	struct write_behind *behind;  /* owns fd and size; NULL unless fd is a file */
+	atomic_uint_fast64_t dropped; /* lines dropped since the last report */
+	struct buf line;              /* formatting buffer, reused to avoid allocations */
 	char node[NODE_NAME_MAX];
-	char path[CONFIG_PATH_MAX + 16]; /* of the file */
+	char path[CONFIG_PATH_MAX + 16]; /* path of the log file */
 };
 
 static const char *const level_names[LOG_LEVELS] = {
@@ -85,9 +85,10 @@ static enum status open_file(struct log *l)
 	return ST_OK;
 }
 
-/* A terminal says that there is room when there is little, and then makes the writer wait for its
- * reader. Only an open file of our own can be told not to: the flags of standard output are
- * shared with the shell. Where that is not allowed (another user's terminal), small parts do. */
+/* Reopen the terminal in nonblocking mode. poll() reports a terminal as writable even if it has
+ * little space, and a larger write then blocks. O_NONBLOCK cannot be set on standard output, whose
+ * flags are shared with the shell. If reopening is not permitted (another user's terminal), writing
+ * in small chunks is sufficient. */
 static void open_terminal(struct log *l)
 {
 	const int fd = open("/proc/self/fd/1", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
@@ -174,7 +175,7 @@ bool log_enabled(const struct log *l, enum log_level level)
 	return level >= l->level;
 }
 
-/* erlmcp.log.1 is the newest; the oldest falls off. */
+/* Rotate the log files. erlmcp.log.1 is the newest; the oldest is overwritten. */
 static void rotate(struct log *l)
 {
 	char from[CONFIG_PATH_MAX + 32];
@@ -193,7 +194,7 @@ static void rotate(struct log *l)
 		l->dropped++;
 }
 
-/* True when a whole line can be written without waiting; to a terminal, a small part of it. */
+/* Return true if a line (for a terminal, a small chunk) can be written without blocking. */
 static bool has_room(const struct log *l)
 {
 	struct pollfd p = {.events = POLLOUT};
@@ -204,7 +205,7 @@ static bool has_room(const struct log *l)
 	return poll(&p, 1, 0) == 1 && (p.revents & POLLOUT) != 0;
 }
 
-/* Returns how much was written. */
+/* Write up to len bytes and return the number written. */
 static size_t write_some(const struct log *l, const uint8_t *bytes, size_t len)
 {
 	size_t done = 0;
@@ -213,7 +214,7 @@ static size_t write_some(const struct log *l, const uint8_t *bytes, size_t len)
 		size_t part = len - done;
 		ssize_t n;
 
-		/* The line break becomes two characters, so it needs room of its own. */
+		/* The terminal expands the newline to two characters, so write it separately. */
 		if (l->terminal && part > 1)
 			part = part > TERMINAL_PART ? TERMINAL_PART : part - 1;
 		if (l->terminal && !has_room(l))
@@ -260,7 +261,7 @@ static void put(struct log *l, enum log_level level, const char *text)
 	buf_reset(&l->line);
 	log_format(&l->line, l->json, l->node, &now, level, text);
 	if (l->line.len > LOG_LINE_MAX) {
-		/* Much of it was escaped, so it is not for reading: its beginning will do. */
+		/* The text is mostly escapes and hardly readable, so log only its start. */
 		(void)snprintf(begin, sizeof begin, "%.*s...", TEXT_CUT, text);
 		buf_reset(&l->line);
 		log_format(&l->line, l->json, l->node, &now, level, begin);
@@ -289,7 +290,7 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 		l->dropped = 0;
 		put(l, LOG_WARNING, lost);
 		if (l->dropped > 0)
-			l->dropped = dropped; /* it was not told */
+			l->dropped = dropped; /* the report itself was dropped */
 	}
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	put(l, level, text);

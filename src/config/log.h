@@ -1,15 +1,16 @@
-/* The node's log: one event a line, for a person or for a machine.
+/* The node's logger. Writes one event per line, as text or JSON:
  *
  *   2026-11-21T20:51:59.123Z [info] text
  *   {"time":"2026-11-21T20:51:59.123Z","level":"info","node":"erlmcp@a","text":"text"}
  *
- * In the foreground it goes to standard output, whole line by whole line, so that
- * `docker logs | grep` finds it at once; detached to log/erlmcp.log, which is rotated. A reader
- * that does not read must not stop the node: a line for which the pipe or terminal has no room is
- * dropped and counted, and the count is told in the next line that gets through. Nor must a
- * disk that does not answer: files are written by a thread.
+ * In the foreground, each complete line goes to standard output, so that `docker logs` shows it
+ * immediately. A detached node writes to log/erlmcp.log, which is rotated.
  *
- * The text is made printable: a line break inside it would be two events. */
+ * Logging must not block the node. If a pipe or terminal is full, the line is dropped, and the
+ * number of dropped lines is logged once writing succeeds again. Files are written by a background
+ * thread in case the disk stalls.
+ *
+ * Nonprintable characters are escaped, so that a newline cannot split an event in two. */
 #ifndef CONFIG_LOG_H
 #define CONFIG_LOG_H
 
@@ -25,25 +26,35 @@ enum log_level { LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING, LOG_ERROR, LOG_LE
 
 struct log;
 
+/* Level, format, destination and rotation options for log_open(). */
 struct log_config {
-	enum log_level level; /* less important events are not written */
+	enum log_level level; /* minimum level that is written */
 	bool json;
-	const char *node;   /* node name, for JSON; copied */
-	const char *dir;    /* directory of erlmcp.log; NULL: standard output; copied */
-	int64_t file_bytes; /* rotate before the file grows beyond this */
+	const char *node;   /* node name for JSON output; copied */
+	const char *dir;    /* directory of erlmcp.log, or NULL for stdout; copied */
+	int64_t file_bytes; /* rotate before the file exceeds this size */
 	unsigned files;     /* rotated files kept: erlmcp.log.1 is the newest */
 };
 
-/* ST_IO when the file cannot be opened, or ST_NOMEM: why then says it in words. */
+/* Create a logger, to be released with log_close(). Returns ST_IO if the log file cannot be opened,
+ * or ST_NOMEM; in both cases a message is written to error. */
 CHECKED enum status log_open(const struct log_config *config, struct log **ret, char *why,
                              size_t why_cap);
+
+/* Close the log and free the logger. l may be NULL. */
 void log_close(struct log *l);
 
+/* Return true if messages of this level are written. */
 bool log_enabled(const struct log *l, enum log_level level);
+
+/* Log a printf-style message if its level is enabled. Long messages are truncated. If the output is
+ * full, the message is dropped instead of blocking. */
 void log_line(struct log *l, enum log_level level, const char *fmt, ...) PRINTF(3, 4);
+
+/* Log a printf-style message like log_line(), with the arguments in a va_list. */
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args) PRINTF(3, 0);
 
-/* The line of one event, line break included: pure. */
+/* Append one log line to b, as text or JSON, including the trailing newline. Performs no I/O. */
 void log_format(struct buf *b, bool json, const char *node, const struct timespec *at,
                 enum log_level level, const char *text);
 

@@ -16,7 +16,7 @@ void config_cluster(const struct node_config *from, struct cluster_config *ret)
 	    .force_shutdown = from->force_shutdown,
 	    .start_period_us = from->start_period_ms * 1000,
 	    .lease_guard_us = (int64_t)from->lease_guard_ms * 1000,
-	    /* libraft draws a timeout from [base, 2 * base). */
+	    /* libraft picks a random election timeout in [base, 2 * base). */
 	    .promise_max_us = (int64_t)from->election_max_ms * 2000,
 	    .standby_after_us = from->standby_after_ms * 1000,
 	    .join = (enum join_wish)from->join,

@@ -1,11 +1,12 @@
-/* What the cluster module needs of the configuration. */
+/* Derives the cluster module's settings from the node configuration. */
 #ifndef CONFIG_SETTINGS_H
 #define CONFIG_SETTINGS_H
 
 struct cluster_config;
 struct node_config;
 
-/* All but lost_disk, which only a node's own directory knows. */
+/* Fill *ret from the node configuration. The caller must set lost_disk, which depends on the
+ * contents of the data directory. */
 void config_cluster(const struct node_config *from, struct cluster_config *ret);
 
 #endif

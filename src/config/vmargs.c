@@ -10,7 +10,7 @@ struct splitter {
 	const char *end;
 	unsigned line;
 	unsigned column;
-	char *word; /* the word being gathered: room for the whole text */
+	char *word; /* current word; large enough for the entire input */
 	size_t word_len;
 	struct vmargs_fault *fault;
 };
@@ -63,7 +63,7 @@ static enum status quoted(struct splitter *s)
 	return ST_OK;
 }
 
-/* Gather one word; the text up to white space, a comment or the end. */
+/* Scan one word, up to whitespace, a comment or the end of the input. */
 static enum status word(struct splitter *s)
 {
 	enum status st;
@@ -97,8 +97,7 @@ static void skip_blank(struct splitter *s)
 	}
 }
 
-/* A flag begins with - or + and goes on with something that is no digit, so that -1 is a
- * value. */
+/* A flag is an unquoted - or + followed by a nondigit, so -1 is a value. */
 static bool is_flag(const char *text, bool bare)
 {
 	if (!bare || (text[0] != '-' && text[0] != '+') || text[1] == '\0')

@@ -1,10 +1,10 @@
-/* vm.args: words as Erlang's erlexec splits them, grouped into flags with their values.
+/* Tokenizer for vm.args. Splits the file into words as Erlang's erlexec does, and groups them into
+ * flags and values without interpreting them.
  *
- * White space separates words; # starts a comment anywhere outside quotes (## is the same);
- * "..." and '...' quote, and a backslash quotes one character outside of quotes. A word that
- * begins with - or + starts a flag; the words up to the next flag are its values; a number
- * such as -1 is a value. After -extra everything is a value. What the flags mean is not known
- * here. */
+ * Whitespace separates words. Outside quotes, # (or ##) starts a comment and a backslash escapes
+ * one character. Both "..." and '...' quote text. A word that begins with - or + is a flag, unless
+ * it is a number such as -1. The words up to the next flag are its values. Everything after -extra
+ * is a value. */
 #ifndef CONFIG_VMARGS_H
 #define CONFIG_VMARGS_H
 
@@ -14,31 +14,34 @@
 #include "base/arena.h"
 #include "base/status.h"
 
+/* One word of a vm.args file and its position. */
 struct vmargs_word {
-	const char *text; /* NUL-terminated, in the arena */
-	unsigned line;    /* 1-based, where the word starts */
+	const char *text; /* NUL-terminated; allocated in the arena */
+	unsigned line;    /* 1-based line on which the word starts */
 	unsigned column;  /* 1-based, in bytes */
-	bool flag;        /* starts a flag: not quoted, begins with - or + */
+	bool flag;        /* the word is a flag: unquoted, begins with - or + */
 };
 
+/* The words of a vm.args file, in order. */
 struct vmargs {
-	struct vmargs_word *words; /* in the arena */
+	struct vmargs_word *words; /* allocated in the arena */
 	size_t n;
 };
 
-/* Where and why splitting failed. */
+/* Position and description of a vm.args parse error. */
 struct vmargs_fault {
 	unsigned line;
 	unsigned column;
-	const char *what; /* the rule and the remedy; static */
+	const char *what; /* static string with the cause and the fix */
 };
 
-/* Split a whole file. ST_MALFORMED (unclosed quote, NUL byte, a value before any flag),
- * ST_LIMIT or ST_NOMEM with *fault. */
+/* Split the contents of a vm.args file into words, allocated in arena a. On failure, fills *error
+ * and returns ST_MALFORMED (unclosed quote, NUL byte, or a value before the first flag), ST_LIMIT
+ * (too many words) or ST_NOMEM. */
 CHECKED enum status vmargs_parse(struct arena *a, const char *text, size_t len, struct vmargs *ret,
                                  struct vmargs_fault *fault);
 
-/* Index behind the values of the flag at index i. */
+/* Return the index of the next flag after the flag at index i, or v->n if there is none. */
 size_t vmargs_next(const struct vmargs *v, size_t i);
 
 #endif

@@ -1,15 +1,14 @@
-/* libraft's system calls for asynchronous I/O, counted on their way.
+/* Intercepts libraft's Linux AIO system calls.
  *
- * libc has no functions for io_setup(), io_submit(), io_getevents() and io_destroy(), so libraft
- * makes them with syscall(). That function of this program is ours, for all libraries in
- * it, as the dynamic linker looks into the program first. It is libc's in all respects, arguments,
- * result and errno, and tells aio_reaper.c what it sees of the four; an io_destroy() that can wait
- * is left to the thread there, and an io_submit() of the loop to a worker. A libraft that makes
- * them otherwise is served as if this file did not exist.
+ * libc has no wrappers for io_setup(), io_submit(), io_getevents() and io_destroy(), so libraft
+ * uses syscall(). This file overrides syscall() for all libraries in the process, because the
+ * dynamic linker searches the executable first. The override has the same arguments, result and
+ * errno as libc's, and reports these four calls to aio_reaper.c. Where it is safe, io_destroy() is
+ * deferred to the reaper thread, and io_submit() from the event loop is redirected to a worker. A
+ * libraft version that does not use syscall() is unaffected.
  *
- * The contexts are the process's, like the system calls: they are the one thing here that belongs
- * to no structure, since syscall() has no argument to pass one. Reasons and
- * alternatives: doc/decisions/0010-contexts.md. */
+ * The reaper is a process-wide global, because syscall() has no context argument. For rationale and
+ * alternatives, see doc/decisions/0010-contexts.md. */
 #include <assert.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -22,13 +21,13 @@
 
 #include "consensus/aio_reaper.h"
 
-enum { ARGUMENTS = 6 }; /* that a system call takes at most */
+enum { ARGUMENTS = 6 };
 
 typedef long call(long number, ...);
 
 long counted_syscall(long number, ...) __asm__("syscall");
 
-/* libc's. dlsym() gives the same each time, so it does not matter who asks first. */
+/* Return libc's syscall(). Concurrent first calls are safe: dlsym() gives each the same address. */
 static call *libc_syscall(void)
 {
 	static _Atomic(call *) found;
@@ -71,9 +70,9 @@ static long setup(call *real, const long a[ARGUMENTS])
 	return rv;
 }
 
-/* A write that is submitted with RWF_NOWAIT waits all the same on a frozen file system, and the
- * loop with it. libraft's loop listens to an eventfd for its writes; told that one would wait, it
- * gives it to a worker. */
+/* Return true if an io_submit() comes from libraft's event loop, which uses an eventfd for
+ * completions. Even an RWF_NOWAIT write blocks on a frozen file system, which would stall the loop.
+ * Failing the call with EAGAIN makes libraft retry it on a worker thread. */
 static bool is_of_the_loop(const long a[ARGUMENTS])
 {
 	struct iocb *const *writes;
@@ -83,7 +82,8 @@ static bool is_of_the_loop(const long a[ARGUMENTS])
 	       (writes[0]->aio_rw_flags & RWF_NOWAIT) != 0;
 }
 
-/* Counted before: another thread may fetch the completion before the call returns. */
+/* Count requests before submitting them: another thread may collect a completion before io_submit()
+ * returns. */
 static long submit(call *real, const long a[ARGUMENTS])
 {
 	const unsigned long id = (unsigned long)a[0];
@@ -109,8 +109,8 @@ static long fetch(call *real, const long a[ARGUMENTS])
 	return rv;
 }
 
-/* As libc's, all six are taken from where they would be; a sanitizer would see the caller's stack.
- */
+/* Like libc, read six arguments regardless of how many were passed. AddressSanitizer is disabled
+ * because this may read from the caller's stack frame. */
 __attribute__((no_sanitize("address"))) long counted_syscall(long number, ...)
 {
 	call *real = libc_syscall();

@@ -1,18 +1,17 @@
-/* Contexts for asynchronous I/O are destroyed in a thread of their own.
+/* Destroys Linux AIO contexts on a background thread.
  *
- * libraft makes one for each segment of the log, and destroys it in the loop's thread when the
- * segment is full. The kernel waits two RCU grace periods before io_destroy() returns, 20 to 50 ms,
- * and the whole node with it. Nothing but the call's own promise needs that wait: when it returns,
- * no write of the context touches the caller's memory or file any more. Where all that was
- * submitted has been fetched, that is true before the call, and it can be made by somebody else,
+ * libraft creates a context for each log segment and destroys it on the event loop thread when the
+ * segment is full. io_destroy() waits for two RCU grace periods, which stalls the node for 20 to 50
+ * ms. The caller only needs the guarantee that no write accesses its memory or file afterward. If
+ * all completions have been collected, that already holds, so another thread can make the call
  * later.
  *
- * So submissions and fetched completions are counted for each context. Only one with nothing in
- * flight is put off; all others are destroyed at once, as the caller asked. A context is
- * forgotten before the kernel hears of its end, because its id may be given away during the call.
+ * The reaper therefore counts submissions and completions per context. It defers only contexts with
+ * nothing in flight; all others are destroyed synchronously. A context is untracked before
+ * io_destroy(), because the kernel may reuse its ID during that call.
  *
- * What tells us is aio_interpose.c. Nothing depends on this but speed. Reasons and figures:
- * doc/decisions/0010-contexts.md. */
+ * The events come from aio_interpose.c. This is purely an optimization. For rationale and
+ * measurements, see doc/decisions/0010-contexts.md. */
 #include "consensus/aio_reaper.h"
 
 #include <assert.h>
@@ -76,7 +75,7 @@ bool contexts_doom(struct contexts *c, unsigned long id)
 	return idle;
 }
 
-/* With the lock held, but for the call itself. */
+/* Called with the lock held. Releases it during the blocking destroy call. */
 static void destroy_oldest(struct contexts *c)
 {
 	const unsigned long id = c->doomed[0];
@@ -104,7 +103,7 @@ static void *run(void *arg)
 	return NULL;
 }
 
-/* Signals are for the loop's thread. */
+/* Start the thread with all signals blocked, so that the event loop thread receives them. */
 static bool run_thread(struct contexts *c)
 {
 	sigset_t all;

@@ -1,4 +1,4 @@
-/* The process's contexts for asynchronous I/O, and who destroys them: see aio_reaper.c. */
+/* Destroys idle Linux AIO contexts on a background thread. See aio_reaper.c. */
 #ifndef CONSENSUS_AIO_REAPER_H
 #define CONSENSUS_AIO_REAPER_H
 
@@ -7,45 +7,55 @@
 #include <stdint.h>
 
 enum {
-	CONTEXTS_MAX = 64, /* known ones: a node has one for each file of a log that it writes */
-	CONTEXTS_DOOMED_MAX = 8, /* waiting for the thread: it takes one in 20 to 50 ms */
+	CONTEXTS_MAX = 64, /* tracked contexts; one per log segment being written */
+	CONTEXTS_DOOMED_MAX = 8, /* queued contexts; each takes 20 to 50 ms to destroy */
 };
 
+/* A kernel AIO context tracked by the reaper. */
 struct context {
-	unsigned long id; /* the kernel's, an address: not used again while the context exists */
-	long in_flight;   /* submitted, and its completion not fetched yet */
+	unsigned long id; /* aio_context_t; an address, unique while the context exists */
+	long in_flight;   /* requests submitted whose completions are not yet collected */
 };
 
-/* Zeroed but for lock and wake; any thread may call. */
+/* Tracks AIO contexts and runs the slow io_destroy() on a background thread. Initialize lock, wake
+ * and destroy, and zero the rest. Thread-safe. */
 struct contexts {
 	pthread_mutex_t lock;
-	pthread_cond_t wake;                /* the thread: a context is doomed, or it has to end */
-	struct context known[CONTEXTS_MAX]; /* without those that are doomed */
-	unsigned long doomed[CONTEXTS_DOOMED_MAX]; /* oldest first */
+	pthread_cond_t wake;                /* signaled when a context is queued or the thread must exit */
+	struct context known[CONTEXTS_MAX]; /* excludes queued contexts */
+	unsigned long doomed[CONTEXTS_DOOMED_MAX]; /* contexts to destroy, oldest first */
 	unsigned n_known;
 	unsigned n_doomed;
-	unsigned users;                    /* started and not stopped yet */
-	bool running;                      /* the thread */
-	pthread_t thread;                  /* while running */
-	uint64_t destroyed;                /* by the thread */
-	void (*destroy)(unsigned long id); /* blocks until the kernel is done with it */
+	unsigned users;                    /* start calls without a matching stop */
+	bool running;                      /* the reaper thread is running */
+	pthread_t thread;                  /* valid while running */
+	uint64_t destroyed;                /* contexts destroyed by the thread */
+	void (*destroy)(unsigned long id); /* destroys a context; blocks until done */
 };
 
-/* The thread runs from the first start to the last stop, which ends when all doomed ones are
- * destroyed. Where it cannot run, nothing is put off. Both in one thread, the loop's. */
+/* Add a user of the reaper, starting its thread for the first one. If the thread cannot be created,
+ * contexts are destroyed synchronously. Event loop thread only. */
 void contexts_start(struct contexts *c);
+
+/* Undo one aio_reaper_start(). The last call waits until all queued contexts are destroyed and the
+ * thread has exited. Event loop thread only. */
 void contexts_stop(struct contexts *c);
 
-/* What became of a context. Unknown ones are nobody's concern. */
+/* Start tracking an AIO context created by io_setup(). Does nothing if the table is full. */
 void contexts_made(struct contexts *c, unsigned long id);
+
+/* Add n requests to an AIO context's in-flight count. Untracked contexts are ignored. */
 void contexts_submitted(struct contexts *c, unsigned long id, long n);
+
+/* Subtract n requests from an AIO context's in-flight count. Untracked contexts are ignored. */
 void contexts_fetched(struct contexts *c, unsigned long id, long n);
 
-/* Somebody wants it destroyed, and it is known no longer. True: the thread does it. False: it has
- * to be done at once, because it is not known to be idle or there is no room. */
+/* Stop tracking an AIO context and try to queue it for destruction on the reaper thread. Returns
+ * false if the caller must destroy it synchronously: the context is not known to be idle, the queue
+ * is full or the thread is not running. */
 bool contexts_doom(struct contexts *c, unsigned long id);
 
-/* Those of this process, whose destruction is the kernel's. */
+/* Return the process-wide reaper, which destroys AIO contexts with the real io_destroy(). */
 struct contexts *contexts_own(void);
 
 #endif

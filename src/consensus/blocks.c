@@ -1,13 +1,13 @@
-/* Chunks for members that fetch a snapshot of the state from here. */
+/* Serves snapshot chunks, block by block, to members that fetch a snapshot from this node. */
 #include "consensus/internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* A block being read for a member, or a whole chunk to be looked at. */
+/* A pending disk read: a block requested by a member, or an entire chunk to verify. */
 struct block_read {
 	bool used;
-	bool look; /* nobody gets it: does it fit its name? */
+	bool look; /* verify the checksum; send nothing */
 	raft_id to;
 	char name[NODE_NAME_MAX];
 	struct chunk_want want;
@@ -22,7 +22,8 @@ static void send_block(struct consensus *c, raft_id to, const char *name,
 		c->ops.send(c->ops.arg, to, name, c->out.base, c->out.len, TRAFFIC_BULK);
 }
 
-/* Say that a chunk is not here; the member waits for a newer manifest, which may be sent now. */
+/* Report that a chunk is unavailable. The member then waits for a newer manifest, so allow one to
+ * be sent immediately. */
 static void send_gone(struct consensus *c, raft_id to, const char *name,
                       const struct chunk_want *want)
 {
@@ -84,7 +85,7 @@ enum status blocks_want(struct consensus *c, raft_id from, const char *from_name
 	}
 	r = free_read(c);
 	if (r == NULL)
-		return ST_BUSY; /* it asks again */
+		return ST_BUSY; /* the member will retry */
 	r->look = false;
 	r->to = from;
 	r->want = *want;
@@ -143,7 +144,7 @@ void blocks_read(struct consensus *c, uint64_t tag, enum status st, const uint8_
 		return;
 	}
 	if (st != ST_OK)
-		return; /* short of memory: it asks again */
+		return; /* out of memory; the member will retry */
 	block.total = m->chunks[block.name.chunk].len;
 	block.bytes = bytes;
 	block.len = len;

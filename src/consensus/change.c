@@ -1,8 +1,9 @@
-/* Membership changes and leadership transfer, one at a time each.
+/* Membership changes and leadership transfer. At most one of each is in progress.
  *
- * libraft's callbacks are not used: what became of a request is read off its state after each
- * call. A learner is added in two steps (libraft first adds a spare member that gets no log);
- * a change of leader in between leaves the spare, and adding it again does the second step. */
+ * Outcomes are derived from libraft's state after each call, not from its callbacks. Adding a
+ * learner takes two steps, because libraft first adds a spare, which receives no log entries. A
+ * leader change between the steps leaves the spare in place; adding the member again performs the
+ * second step. */
 #include <assert.h>
 
 #include "cluster/plan_name.h"
@@ -33,7 +34,7 @@ static enum status change_may(const struct consensus *c)
 	return ST_OK;
 }
 
-/* Hand one step to libraft. */
+/* Submit one configuration change to libraft. */
 static enum status change_submit(struct consensus *c, enum change_kind kind, raft_id id,
                                  const char *address)
 {
@@ -62,7 +63,7 @@ static enum status change_submit(struct consensus *c, enum change_kind kind, raf
 		rv = RAFT_INVALID;
 		break;
 	}
-	/* libraft keeps the request after some of its failures. */
+	/* libraft does not clear its pointer to the request on some error paths. */
 	if (rv != 0 && c->raft.legacy.change == request)
 		c->raft.legacy.change = NULL;
 	inside_leave(c);
@@ -105,7 +106,7 @@ enum status consensus_add_learner(struct consensus *c, uint64_t raft_id, const c
 	return change_begin(c, &what, server == NULL ? address : NULL);
 }
 
-/* Whom a change is about, when there may be one now. */
+/* Check that a membership change is allowed now, and look up the member it applies to. */
 static enum status find(const struct consensus *c, uint64_t raft_id, const struct raft_server **ret)
 {
 	const struct raft_server *server = server_of(&c->raft.configuration, raft_id);
@@ -132,7 +133,7 @@ enum status consensus_promote(struct consensus *c, uint64_t raft_id, consensus_c
 		return st;
 	if (server->role == RAFT_VOTER)
 		return ST_EXISTS;
-	/* A spare gets no log: it could never catch up. */
+	/* A spare receives no log entries, so it could never catch up. */
 	if (server->role == RAFT_SPARE)
 		return ST_INVALID;
 	return change_begin(c, &what, NULL);
@@ -150,7 +151,7 @@ enum status consensus_demote(struct consensus *c, uint64_t raft_id, consensus_ch
 		return st;
 	if (server->role != RAFT_VOTER)
 		return ST_EXISTS;
-	/* A leader hands over first; a cluster without voters could never do anything again. */
+	/* A leader must transfer leadership first, and the cluster needs at least one voter. */
 	if (raft_id == c->raft.id || voters_of(&c->raft.configuration) == 1)
 		return ST_INVALID;
 	return change_begin(c, &what, NULL);
@@ -166,7 +167,7 @@ enum status consensus_remove(struct consensus *c, uint64_t raft_id, consensus_ch
 
 	if (st != ST_OK)
 		return st;
-	/* A cluster without voters could never do anything again. */
+	/* A cluster without voters could never make progress. */
 	if (server->role == RAFT_VOTER && voters_of(&c->raft.configuration) == 1)
 		return ST_INVALID;
 	return change_begin(c, &what, NULL);
@@ -198,7 +199,8 @@ enum status consensus_record_plan(struct consensus *c, const struct raft_plan *p
 	return change_begin(c, &what, address);
 }
 
-/* What a finished request of libraft's came to. */
+/* Determine the outcome of a change that libraft has finished. ST_AGAIN means that a new learner
+ * needs its second step. */
 static enum status change_outcome(const struct consensus *c)
 {
 	const struct raft_server *server = server_of(&c->raft.configuration, c->change.id);
@@ -242,8 +244,8 @@ static void change_step(struct consensus *c)
 		done.cb(done.arg, st);
 }
 
-/* Make libraft step down: a result from a later term does it. The next leader of this node or
- * of another has a new term, and with it a new lease. */
+/* Force libraft to step down by injecting an AppendEntries result with a higher term. The next
+ * leader, even if it is this node, has a new term and therefore a new lease. */
 static void step_down(struct consensus *c)
 {
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES_RESULT};
@@ -274,7 +276,7 @@ static void transfer_step(struct consensus *c)
 		return;
 	leads = c->raft.state == RAFT_LEADER && c->raft.current_term == over.term;
 	if (leads && c->disk_hangs)
-		return; /* the later term waits for the disk; its lease is gone all the same */
+		return; /* a new term needs a disk write; the lease is already released */
 	c->transfer.active = false;
 	if (leads) {
 		inside_trace(c, 2, "leadership transfer failed: stepping down");
@@ -290,7 +292,7 @@ void change_after(struct consensus *c)
 	transfer_step(c);
 }
 
-/* The voter that has most of our log: it can take over soonest. */
+/* Return the other voter with the highest match index, which can take over soonest, or 0. */
 static raft_id most_advanced(const struct consensus *c)
 {
 	raft_index best_match = 0;

@@ -30,7 +30,7 @@ enum status chunk_name_parse(const char *text, struct chunk_name *ret)
 	if (*end != '-')
 		return ST_MALFORMED;
 	name.checksum = strtoull(end + 1, &end, 16);
-	/* One spelling for each name. */
+	/* Accept only the canonical form. */
 	chunk_name_text(&name, again);
 	if (strcmp(again, text) != 0)
 		return ST_MALFORMED;

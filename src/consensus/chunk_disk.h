@@ -1,11 +1,10 @@
-/* Where the chunks of the state are kept: files in production, memory in the simulator.
+/* Storage interface for snapshot chunks: files in production, memory in the simulator.
  *
- * A chunk's version is named by its number, the log index of its last change and the checksum
- * of its bytes: equal names have equal bytes on every member, so that what is there need be
- * neither written nor sent again. Nothing is overwritten; what no snapshot needs any more is
- * removed by keep().
+ * A chunk version is named by its number, the log index of its last change and its checksum. Equal
+ * names imply equal contents on every member, so an existing chunk is never written or transferred
+ * again. Chunks are immutable; prune() removes those that no snapshot needs.
  *
- * All calls come from one thread; answers come later, never from inside the call. */
+ * All calls must come from one thread. Completion callbacks never run from within the call. */
 #ifndef CONSENSUS_CHUNK_DISK_H
 #define CONSENSUS_CHUNK_DISK_H
 
@@ -16,61 +15,73 @@
 #include "base/buf.h"
 #include "base/status.h"
 
-/* One version of one chunk. */
+/* Identifies one version of a snapshot chunk. Equal names imply equal contents on all members. */
 struct chunk_name {
-	unsigned chunk;    /* its number in the snapshot: store/snapshot.h */
-	uint64_t changed;  /* log index of its last change */
-	uint64_t checksum; /* of its bytes */
+	unsigned chunk;    /* chunk number; see store/snapshot.h */
+	uint64_t changed;  /* log index of the chunk's last change */
+	uint64_t checksum; /* checksum of the contents */
 };
 
-/* A log entry that was known to be committed, and is on this node's own disk. */
+/* Identifies a log entry that is known to be committed and is stored locally. After a restart, the
+ * node applies the log up to this entry without waiting for a leader. */
 struct commit_mark {
-	uint64_t member; /* raft id of the member that it is a mark of: of its log, and no other */
-	uint64_t index;  /* of the entry, and so all before it */
-	uint64_t term;   /* of the entry */
+	uint64_t member; /* Raft ID of the writer; valid only for that member's log */
+	uint64_t index;  /* all entries up to this index are committed */
+	uint64_t term;   /* term of the entry at index */
 };
 
-/* Answers; tag is what the call was given. */
+/* Completion callbacks for asynchronous chunk_disk operations. tag is the value passed to the
+ * operation. */
 struct chunk_disk_ops {
 	void *arg;
-	/* store() ended; the bytes are the listener's again. ST_NO_SPACE: try again later;
-	 * ST_IO: nobody knows what is on the disk. */
+	/* Called when store() completes; ownership of bytes returns to the listener. After
+	 * ST_NO_SPACE, retry later. After ST_IO, the on-disk state is unknown. */
 	void (*stored)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
-	/* sync() ended: everything stored before it is durable, names included. */
+	/* Called when sync() completes. On success, all previously stored chunks and their names
+	 * are durable. */
 	void (*synced)(void *arg, uint64_t tag, enum status st);
 	/* read() ended; the bytes (from malloc(), or NULL) are the listener's. ST_NOT_FOUND: not
 	 * there (any more), or shorter than asked for; ST_NOMEM; ST_NO_FILES; ST_IO. */
 	void (*read)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 };
 
+/* Storage backend for snapshot chunks and the commit checkpoint. Not thread-safe. */
 struct chunk_disk {
-	/* Whom to answer. NULL: nobody any more; bytes on their way are freed by the disk. */
+	/* Set the completion callbacks. If ops is NULL, callbacks stop and the backend frees the
+	 * buffers of pending operations. */
 	void (*listen)(struct chunk_disk *d, const struct chunk_disk_ops *ops);
+	/* Return true if this chunk version is stored. */
 	bool (*has)(struct chunk_disk *d, const struct chunk_name *name);
-	/* Write bytes (from malloc(), lent until stored()). ST_NOMEM: not begun, still the
-	 * caller's. */
+	/* Start writing a chunk. bytes must come from malloc() and is borrowed until on_stored().
+	 * On ST_NOMEM, the write has not started and the caller keeps the buffer. */
 	enum status (*store)(struct chunk_disk *d, const struct chunk_name *name, uint8_t *bytes,
 	                     size_t len, uint64_t tag);
+	/* Start making all stored chunks durable. Completes with on_synced(). */
 	enum status (*sync)(struct chunk_disk *d, uint64_t tag);
-	/* Read len bytes from offset on; SIZE_MAX: to the end. */
+	/* Start reading len bytes at offset, or the rest of the chunk if len is SIZE_MAX. */
 	enum status (*read)(struct chunk_disk *d, const struct chunk_name *name, uint64_t offset,
 	                    size_t len, uint64_t tag);
-	/* Append a whole chunk to b at once: while starting, when nothing else is served. */
+	/* Read an entire chunk synchronously and append it to b. For use during startup only. */
 	enum status (*load)(struct chunk_disk *d, const struct chunk_name *name, struct buf *b);
-	/* Keep a mark, in the place of the last one, as soon as it can be. Nobody is told: it is a
-	 * hint, and an older one is as true. False: ask again later. */
+	/* Replace the commit checkpoint asynchronously. There is no callback, because the
+	 * checkpoint is a hint and an older one remains valid. Returns false if the caller should
+	 * retry later. */
 	bool (*mark)(struct chunk_disk *d, const struct commit_mark *mark);
-	/* The mark that is kept: while starting. ST_NOT_FOUND: none, or none that is whole. */
+	/* Read the commit checkpoint at startup. Returns ST_NOT_FOUND if it is missing or
+	 * corrupt. */
 	enum status (*marked)(struct chunk_disk *d, struct commit_mark *ret);
-	/* Remove every version that keep_cb does not want. */
+	/* Remove every chunk version for which keep_cb returns false. */
 	void (*keep)(struct chunk_disk *d,
 	             bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg);
 };
 
-/* Text of a name, also the file's: "chunk-0007-0000000000001234-89abcdef01234567". */
+/* Buffer size for a formatted chunk name. */
 enum { CHUNK_TEXT = 48 };
+
+/* Format a chunk's file name, for example "chunk-0007-0000000000001234-89abcdef01234567". */
 void chunk_name_text(const struct chunk_name *name, char ret[CHUNK_TEXT]);
-/* ST_MALFORMED: text is no chunk's name. */
+/* Parse a chunk's file name. Returns ST_MALFORMED unless text is exactly what chunk_name_format()
+ * produces. */
 CHECKED enum status chunk_name_parse(const char *text, struct chunk_name *ret);
 
 #endif

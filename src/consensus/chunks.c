@@ -1,4 +1,4 @@
-/* The chunk disk's answers, on their way to who asked. */
+/* Routes chunk_disk completions to the component that started the operation. */
 #include "consensus/internal.h"
 
 #include <stdlib.h>

@@ -1,19 +1,19 @@
-/* What is committed, from one start to the next.
+/* Persists the commit index across restarts.
  *
- * libraft loads the log and learns what of it is committed from the next leader's first message, or
- * as a leader from its first entry: then it applies all of it at once, and the loop stands still
- * for a second where a hundred megabytes lie behind the snapshot. A node that is silent for so long
- * is lost to the others, and one that leads has lost its lease. So what is known to be committed is
- * noted now and then, and applied while the node starts, when nobody expects a word from it.
+ * After loading the log, libraft learns the commit index from the next leader's first message, or
+ * by committing its own first entry as leader. It then applies the entire backlog at once, which
+ * stalls the event loop for a second if 100 MB of entries follow the snapshot. Peers would consider
+ * the node unreachable, and a leader would lose its lease. The node therefore saves the commit
+ * index periodically and applies the log up to it during startup, before peers expect heartbeats.
  *
- * An entry that was committed once is committed for good, and so is all before it in a log that has
- * an entry of this term at this index (Raft thesis 3.4 and 3.6): an old note is a true one. That
- * holds within one cluster; so a note counts only for the member that wrote it, whose raft id is as
- * new as its identity. */
+ * An old checkpoint remains valid: a committed entry stays committed, as do all preceding entries
+ * in any log with the same term at that index (Raft thesis, 3.4 and 3.6). This holds only within
+ * one cluster, so a checkpoint is used only by the member that wrote it. Each incarnation has a new
+ * Raft ID. */
 #include "consensus/internal.h"
 
-/* As a leader would say it. libraft itself looks whether the log has that entry, and does nothing
- * when it has not. */
+/* Advance the commit index with a synthetic AppendEntries message. libraft does nothing if the log
+ * lacks the matching entry. */
 static void tell_committed(struct consensus *c, const struct commit_mark *mark)
 {
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
@@ -26,14 +26,14 @@ static void tell_committed(struct consensus *c, const struct commit_mark *mark)
 	a->prev_log_term = mark->term;
 	a->leader_commit = mark->index;
 	c->recv_cb(&c->io, &m);
-	/* Once more: the time until an election runs from now, not from before it was applied. */
+	/* Deliver it again to reset the election timer, since applying the log took time. */
 	c->recv_cb(&c->io, &m);
-	/* Nobody leads yet: with a leader in sight others would be refused a vote. */
+	/* There is no leader yet, and a follower that has one would reject vote requests. */
 	if (c->raft.state == RAFT_FOLLOWER)
 		c->raft.follower_state.current_leader.id = 0;
 }
 
-/* Nothing is said to anybody meanwhile: shim_send(). */
+/* shim_send() suppresses outgoing messages during startup. */
 void mark_apply(struct consensus *c)
 {
 	const struct raft *r = &c->raft;
@@ -45,7 +45,8 @@ void mark_apply(struct consensus *c)
 		tell_committed(c, &mark);
 }
 
-/* Only what is on this disk, too: a leader's entries may be committed by others before that. */
+/* Limit the checkpoint to locally stored entries: a leader's entries can be committed by followers
+ * before they reach its own disk. */
 void mark_after(struct consensus *c)
 {
 	const struct raft *r = &c->raft;

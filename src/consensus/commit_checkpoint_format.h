@@ -1,5 +1,5 @@
-/* The mark as it is kept: magic, member, index, term, checksum; eight bytes each, integers
- * little-endian, as libraft's files beside it. */
+/* On-disk format of the commit checkpoint: magic, member ID, index, term and checksum. Each is a
+ * 64-bit little-endian integer, as in libraft's files. */
 #ifndef CONSENSUS_COMMIT_CHECKPOINT_FORMAT_H
 #define CONSENSUS_COMMIT_CHECKPOINT_FORMAT_H
 
@@ -11,9 +11,11 @@
 
 enum { MARK_BYTES = 40 };
 
+/* Encode a commit checkpoint in its on-disk format, including the magic number and checksum. */
 void mark_encode(const struct crc *c, const struct commit_mark *mark, uint8_t ret[MARK_BYTES]);
 
-/* ST_NOT_FOUND: anything but a whole mark. */
+/* Decode a commit checkpoint file. Returns ST_NOT_FOUND if its length, magic number, checksum,
+ * index or term is invalid. */
 CHECKED enum status mark_decode(const struct crc *c, const uint8_t *bytes, size_t len,
                                 struct commit_mark *ret);
 

@@ -31,23 +31,24 @@ static void raft_setup(struct consensus *c)
 {
 	struct raft *r = &c->raft;
 
-	/* Without a reader nothing is formatted. */
+	/* Install the tracer only if it is needed, to avoid the cost of formatting. */
 	c->tracer.version = 2;
 	c->tracer.emit = trace_cb;
 	r->tracer = c->ops.trace != NULL ? &c->tracer : NULL;
 	raft_seed(r, (unsigned)prng_next(&c->prng));
-	/* Before the heartbeat: libraft triples one pair of values that it takes for a test's. */
+	/* Set this before the heartbeat timeout: libraft treats one pair of values as a test
+	 * configuration and triples them. */
 	raft_set_election_timeout(r, c->config.election_ms);
 	raft_set_heartbeat_timeout(r, c->config.heartbeat_ms);
 	raft_set_pre_vote(r, true);
 	raft_set_max_inflight_entries(r, INFLIGHT_ENTRIES_MAX);
 	raft_set_snapshot_threshold(r, c->config.snapshot_threshold);
 	raft_set_snapshot_trailing(r, c->config.snapshot_trailing);
-	/* One that a member lost by dying is sent again after this; until then libraft takes its
-	 * rejections for old ones as soon as a newer snapshot is there. */
+	/* A snapshot lost in a member's crash is resent after this timeout. Until then, libraft
+	 * treats the member's rejections as stale once a newer snapshot exists. */
 	raft_set_install_snapshot_timeout(r, SNAPSHOT_RESEND_MS);
-	/* Space is watched by consensus_disk_full(): libraft's own refusal reaches calls that
-	 * cannot be refused (a new leader's first entry) and aborts. */
+	/* consensus_disk_full() checks disk space instead. libraft's check also affects calls that
+	 * must not fail, such as a new leader's first entry, and then aborts. */
 	raft_set_capacity_threshold(r, 0);
 }
 
@@ -129,7 +130,7 @@ enum status consensus_start(struct consensus *c, const char **why)
 	if (rv != 0) {
 		if (c->why[0] == '\0')
 			snprintf(c->why, sizeof c->why, "%s", c->io.errmsg);
-		/* libraft reports a file that was cut short like a failing disk. */
+		/* libraft reports a truncated file as an I/O error. */
 		if (rv == RAFT_IOERR && (strstr(c->why, "short read") != NULL ||
 		                         strstr(c->why, "file has only") != NULL))
 			return ST_CORRUPT;
@@ -227,7 +228,7 @@ static void view_members(const struct consensus *c, struct raft_view *view)
 		member->match = 0;
 		if (plan_name_read(member->name, &view->plan)) {
 			view->plan.id = server->id;
-			member->id = 0; /* the next one takes this place */
+			member->id = 0; /* reuse this slot for the next member */
 			continue;
 		}
 		member->voter = server->role == RAFT_VOTER;
@@ -241,8 +242,8 @@ static void view_members(const struct consensus *c, struct raft_view *view)
 	view->config_committed = c->raft.configuration_uncommitted_index == 0;
 }
 
-/* libraft refuses votes until its timer runs out. One millisecond is kept back: its clock has
- * no finer grain. */
+/* libraft rejects vote requests until its election timer expires. Subtract one millisecond, the
+ * resolution of its clock. */
 int64_t consensus_promise_us(const struct consensus *c)
 {
 	const struct raft *r = &c->raft;
@@ -251,7 +252,8 @@ int64_t consensus_promise_us(const struct consensus *c)
 
 	if (r->state != RAFT_FOLLOWER || leader_of(c) == 0 || c->failed)
 		return 0;
-	/* The leader has given its lease up: its candidate gets our vote at any time. */
+	/* The leader has released its lease, so its transfer target may get our vote at any
+	 * time. */
 	if (c->grant.term == r->current_term)
 		return 0;
 	end_us =

@@ -1,14 +1,14 @@
-/* The only way to libraft: log, elections, membership, and the state machine glue.
+/* The sole interface to libraft: log replication, elections, membership and the state machine.
  *
- * Storage is any libraft raft_io: its libuv backend in production (storage.h), memory in the
- * simulator. The network is ours: messages leave through ops.send and come in through
- * consensus_receive(), both as bytes in the versioned format of wire.c. Every message is
- * validated before libraft sees it, because libraft asserts on decodable but absurd ones.
+ * Storage is any raft_io: libraft's libuv backend in production (storage.h), or memory in the
+ * simulator. The caller provides the network. Messages are sent through ops.send and delivered to
+ * consensus_receive(), in the versioned format of wire.c. Each is validated first, because libraft
+ * asserts on messages that are well-formed but inconsistent.
  *
- * Rules for promises that live here (architecture, section 2): the promise is read from
- * libraft's own timer; while votes are muted, vote requests are dropped on arrival and on
- * departure; the disrupt_leader flag is cleared unless the receiver's own leader announced the
- * hand-over to this candidate in this term. */
+ * Leader leases rely on each follower's promise not to vote for another candidate for a time
+ * (architecture, section 2). This module derives the promise from libraft's election timer, drops
+ * incoming and outgoing vote requests while voting is suppressed, and clears the disrupt_leader
+ * flag unless the receiver's leader announced a transfer to that candidate in this term. */
 #ifndef CONSENSUS_CONSENSUS_H
 #define CONSENSUS_CONSENSUS_H
 
@@ -25,106 +25,130 @@ struct chunk_disk;
 struct raft_io;
 struct consensus;
 
+/* Priority class of a message to another member. Order is preserved only within a class. */
 enum traffic { TRAFFIC_URGENT, TRAFFIC_NORMAL, TRAFFIC_BULK };
 
+/* Callbacks through which the Raft module reads the clock, sends messages and reports events. */
 struct consensus_ops {
 	void *arg;
-	/* CLOCK_BOOTTIME in microseconds, fresh, never the loop's cached time. */
+	/* Return the current CLOCK_BOOTTIME in microseconds, not the event loop's cached time. */
 	int64_t (*now_us)(void *arg);
-	/* True while votes must be neither asked for nor given: cluster_votes_muted(). */
+	/* Return true while this node must not request or grant votes. See
+	 * cluster_votes_muted(). */
 	bool (*votes_muted)(void *arg);
-	/* Send to the member with this raft id and node name. Copies bytes. May drop. Messages of
-	 * one class to one member stay in order. Called from inside libraft: must not call back
-	 * into consensus; queue and return. */
+	/* Send a message to a member. Must copy bytes, and may drop the message, but must preserve
+	 * order per member and traffic class. Called from within libraft, so it must only queue the
+	 * message and not reenter this module. */
 	void (*send)(void *arg, uint64_t raft_id, const char *name, const uint8_t *bytes,
 	             size_t len, enum traffic traffic);
-	/* Bytes of normal messages to this member that its link has not taken yet. NULL: links
-	 * take everything at once. */
+	/* Return the bytes of TRAFFIC_NORMAL messages still queued for a member's link. May be NULL
+	 * if links have no backpressure. */
 	size_t (*backlog)(void *arg, const char *name);
-	/* Role, term, leader, configuration, commit or applied index may have changed. */
+	/* Called when the role, term, leader, configuration, commit index or applied index may have
+	 * changed. */
 	void (*changed)(void *arg);
-	/* A proposal of this node ended. ST_OK: committed and applied at index, result is what
-	 * store_apply() gave (valid during the call). ST_NOT_LEADER: certainly not in the log.
-	 * ST_UNKNOWN: leadership was lost, it may or may not commit. */
+	/* Called when a local proposal completes. With ST_OK, it was committed and applied at
+	 * index, and result is the output of store_apply(), valid only during the call. With
+	 * ST_NOT_LEADER, it is definitely not in the log. With ST_UNKNOWN, leadership was lost and
+	 * it may still commit. */
 	void (*proposed)(void *arg, uint64_t tag, enum status st, uint64_t index,
 	                 const uint8_t *result, size_t len);
-	/* A fatal condition (a failed write or fsync, memory exhausted inside libraft): the
-	 * process must stop. From this moment on nothing is sent, acknowledged or taken in. May
-	 * be called from inside libraft: must not call back into consensus. Not while it starts:
-	 * consensus_start() fails then, and says why. */
+	/* Called on a fatal error, such as a failed write or fsync, or an allocation failure in
+	 * libraft. The process must exit; nothing more is sent, acknowledged or accepted. May be
+	 * called from within libraft, so it must not reenter this module. Errors during startup are
+	 * returned by consensus_start() instead. */
 	void (*fatal)(void *arg, const char *why);
-	/* Bytes of the state that consensus_start() has read, of all. NULL: nobody wants to know.
-	 */
+	/* Report how many snapshot bytes consensus_start() has loaded, and the total. May be
+	 * NULL. */
 	void (*loading)(void *arg, uint64_t done, uint64_t all);
-	/* One line of diagnosis; level as in libraft's tracer: 1 error .. 5 trace. libraft formats
-	 * several lines for each message: NULL when nobody reads them. */
+	/* Log a diagnostic line at a libraft trace level, from 1 (error) to 5 (trace). Leave NULL
+	 * if unused, because libraft formats several lines per message. */
 	void (*trace)(void *arg, int level, const char *text);
 };
 
+/* Identity, timeouts and snapshot policy of a Raft node. */
 struct consensus_config {
 	uint64_t raft_id;
 	const char *name;         /* this node's name; copied */
 	unsigned election_ms;     /* lower bound of the election timeout */
-	unsigned election_max_ms; /* bound of every randomized timeout: the longest promise; at
-	                             least twice election_ms */
+	/* upper bound of the randomized timeout, and so of a promise; at least 2 * election_ms */
+	unsigned election_max_ms;
 	unsigned heartbeat_ms;
 	unsigned snapshot_threshold; /* entries between snapshots */
-	unsigned snapshot_trailing;  /* entries kept behind a snapshot; at least 1 */
-	uint64_t snapshot_bytes;     /* commands between snapshots, and at most a quarter of it kept
-	                                behind one; 0: the number of entries alone decides */
-	uint64_t mark_bytes;         /* commands applied until it is noted anew what is committed,
-	                                which a restart need not be told again; 0: always */
-	uint32_t block_bytes;        /* of a chunk, fetched in one message; 0: BLOCK_MAX */
-	uint64_t seed;               /* of libraft's own random generator */
+	unsigned snapshot_trailing;  /* entries retained after a snapshot; at least 1 */
+	/* command bytes between snapshots, of which at most a quarter is retained; 0 disables this
+	 * limit */
+	uint64_t snapshot_bytes;
+	/* command bytes applied between commit checkpoints; 0 for no minimum */
+	uint64_t mark_bytes;
+	uint32_t block_bytes;        /* chunk bytes fetched per message; 0 means BLOCK_MAX */
+	uint64_t seed;               /* seed for libraft's random number generator */
 };
 
-/* Where everything is kept; borrowed. */
+/* Storage backends for the Raft log and snapshots. The caller retains ownership. */
 struct consensus_disks {
-	struct raft_io *log;       /* term, vote, entries, manifests */
-	struct chunk_disk *chunks; /* chunks of the state: consensus/chunk_disk.h */
+	struct raft_io *log;       /* term, vote, log entries and snapshot manifests */
+	struct chunk_disk *chunks; /* snapshot chunks; see consensus/chunk_disk.h */
 };
 
-/* Make it, not started. Borrows the disks and store for its life; copies config and ops. A storage
- * that cannot be used is reported by consensus_start(). ST_INVALID: config breaks a rule. */
+/* Create a Raft node without starting it. config and ops are copied; the storage backends and store
+ * must outlive the node. Returns ST_INVALID for an invalid config, or ST_NOMEM. Storage errors are
+ * reported later by consensus_start(). */
 CHECKED enum status consensus_new(const struct consensus_config *config,
                                   const struct consensus_ops *ops,
                                   const struct consensus_disks *disks, struct store *store,
                                   struct consensus **ret);
 
-/* Write the first log entry: the founding configuration. Only on an empty log and before
- * start. ST_EXISTS when the log is not empty (then it was bootstrapped before: not an error). */
+/* Write the initial configuration as the first log entry, with all members of identity as voters.
+ * Call before consensus_start(). Returns ST_EXISTS if the log is already bootstrapped, which is not
+ * an error. */
 CHECKED enum status consensus_bootstrap(struct consensus *c, const struct identity *founding);
 
-/* Load the log and start. ST_CORRUPT names the file in *why (valid until consensus_free()).
- * After a failure close and free as usual. */
+/* Load the log and start the Raft node. On failure, *error is a message valid until
+ * consensus_free(); for ST_CORRUPT it names the file. A node that failed to start must still be
+ * closed and freed. */
 CHECKED enum status consensus_start(struct consensus *c, const char **why);
 
-/* The vote that the disk had when it was started, and its term; 0: none. It was told by whoever
- * gave it: a restart is no new vote. */
+/* Return the Raft ID in the vote loaded from disk at startup, or 0 if there was none, and store its
+ * term in *ret_term. This lets callers avoid reporting the same vote again after a restart. */
 uint64_t consensus_loaded_vote(const struct consensus *c, uint64_t *ret_term);
 
-/* Stop; closed_cb fires when libraft has let go of everything; then consensus_free(). */
+/* Stop the Raft node and fail its pending requests. closed_cb is called, possibly before this
+ * returns, once libraft has released its resources. Then call consensus_free(). */
 void consensus_close(struct consensus *c, void (*closed_cb)(void *arg), void *arg);
+
+/* Free a Raft node after consensus_close() has completed. c may be NULL. */
 void consensus_free(struct consensus *c);
 
-/* When consensus_tick() is wanted next, at the latest; and that tick. */
+/* Return the time, in microseconds on the ops.now_us clock, by which consensus_tick() must be
+ * called. Returns INT64_MAX if the node is not running. */
 int64_t consensus_deadline_us(const struct consensus *c);
+
+/* Flush proposals, advance snapshot work, send queued entries and run expired Raft timers. Call
+ * when consensus_deadline_us() is reached. */
 void consensus_tick(struct consensus *c);
 
-/* A message of a member arrived. ST_MALFORMED or ST_INVALID: dropped, nothing changed. */
+/* Decode, validate and process a Raft message from another member. On ST_MALFORMED or ST_INVALID,
+ * the message was dropped without effect. */
 CHECKED enum status consensus_receive(struct consensus *c, uint64_t from_id, const char *from_name,
                                       const uint8_t *bytes, size_t len);
 
-/* Leader only: append one command; ops.proposed(tag) follows exactly once when ST_OK is
- * returned. Copies bytes. Commands proposed between two ticks of the loop go into one batch:
- * consensus_flush() sends it; until then it lies at *ret, where the time may still be put into it.
- * ST_NOT_LEADER, ST_BUSY (too many in flight), ST_NO_SPACE. */
+/* Copy a command into the leader's pending batch, which consensus_flush() submits as one log entry.
+ * Until then, *ret points to the copy, so that the caller can fill in its timestamp.
+ *
+ * On ST_OK, ops.on_proposal_done is later called exactly once with tag. Errors include
+ * ST_NOT_LEADER, ST_BUSY (too many proposals in flight) and ST_NO_SPACE. */
 CHECKED enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *bytes,
                                       size_t len, uint8_t **ret);
+
+/* Submit the pending batch of proposed commands, if any, to Raft as one log entry. */
 void consensus_flush(struct consensus *c);
-/* The same once a turn, unless entries enough are on their way: then the batch waits for one of
- * them to be committed, not longer than GATHER_MAX_US. After that it waits for those who were
- * answered just then, no longer than the commit took: see struct gather. */
+/* Submit the pending batch of commands unless group commit delays it. Call once per event loop
+ * iteration.
+ *
+ * If enough entries are in flight, the batch waits up to GATHER_MAX_US for one to commit. It then
+ * waits for new commands from the clients that just received replies, for at most as long as that
+ * commit took. See struct group_commit. */
 void consensus_flush_gathered(struct consensus *c);
 
 /* Send the commit index to each follower and standby that has stored entries it does not know to
@@ -134,93 +158,125 @@ void consensus_flush_gathered(struct consensus *c);
 void consensus_announce_commit(struct consensus *c);
 
 /* Make consensus_announce_commit() send the current commit index without delay, because another
- * member is probably waiting for it. May be called from ops.proposed(). */
+ * member is probably waiting for it. May be called from ops.on_proposal_done. */
 void consensus_expedite_commit(struct consensus *c);
 
-/* Leader only: see that an entry of this term gets committed, so that reads can be served.
- * A new leader does this by itself; calling it again costs nothing. */
+/* Ensure that the leader has appended an entry in its current term, which must commit before it can
+ * serve reads (Raft thesis, 6.4). A new leader does this automatically; repeated calls are
+ * harmless. */
 void consensus_settle(struct consensus *c);
 
-/* Leader only, one at a time (ST_BUSY): membership. done_cb gets the outcome. */
+/* Receives the outcome of a membership change or leadership transfer. Only the leader can start
+ * one, and a request made while a change is in progress fails with ST_BUSY. */
 typedef void (*consensus_change_cb)(void *arg, enum status st);
+
+/* Start adding a learner (non-voting member). If this returns ST_OK, done_cb receives the outcome.
+ * Errors include ST_NOT_LEADER, ST_BUSY (change in progress), ST_EXISTS (already a member) and
+ * ST_LIMIT (too many members). */
 CHECKED enum status consensus_add_learner(struct consensus *c, uint64_t raft_id, const char *name,
                                           consensus_change_cb done_cb, void *arg);
+
+/* Start promoting a learner to voter. If this returns ST_OK, done_cb receives the outcome. Errors
+ * include ST_NOT_LEADER, ST_BUSY (change in progress), ST_NOT_FOUND, ST_EXISTS (already a voter)
+ * and ST_INVALID (a spare, which receives no log). */
 CHECKED enum status consensus_promote(struct consensus *c, uint64_t raft_id,
                                       consensus_change_cb done_cb, void *arg);
+
+/* Start demoting a voter to learner. If this returns ST_OK, done_cb receives the outcome. Errors
+ * include ST_NOT_LEADER, ST_BUSY (change in progress), ST_NOT_FOUND, ST_EXISTS (not a voter) and
+ * ST_INVALID (the leader or the last voter). */
 CHECKED enum status consensus_demote(struct consensus *c, uint64_t raft_id,
                                      consensus_change_cb done_cb, void *arg);
+
+/* Start removing a member from the Raft configuration. If this returns ST_OK, done_cb receives the
+ * outcome. Errors include ST_NOT_LEADER, ST_BUSY (change in progress), ST_NOT_FOUND and ST_INVALID
+ * (the last voter). */
 CHECKED enum status consensus_remove(struct consensus *c, uint64_t raft_id,
                                      consensus_change_cb done_cb, void *arg);
 
-/* Leader only, one change as above: record a plan in the configuration, as a member without
- * log and vote. consensus_remove(plan->id) takes it out. ST_EXISTS: one is recorded. */
+/* Record a multistep membership plan in the Raft configuration, as a placeholder member that
+ * neither votes nor receives the log. Delete it by passing plan->id to consensus_remove(). If this
+ * returns ST_OK, done_cb receives the outcome. Errors include ST_NOT_LEADER, ST_BUSY (change in
+ * progress) and ST_EXISTS (a plan is already recorded). */
 CHECKED enum status consensus_record_plan(struct consensus *c, const struct raft_plan *plan,
                                           consensus_change_cb done_cb, void *arg);
 
-/* Leader only: hand leadership to raft_id (0: the most advanced voter). The caller has released
- * its lease first (cluster_release_lease()); members are told before TimeoutNow leaves. done_cb
- * gets ST_OK when another leader is known. When the hand-over fails (ST_TIMEOUT) the leader
- * steps down by itself: its lease is gone for good in this term, only a new term gives one. */
+/* Transfer leadership to raft_id, or to the most up-to-date voter if it is 0. Leader only. The
+ * caller must first call cluster_release_lease(). Members are notified before TimeoutNow is sent.
+ *
+ * done_cb receives ST_OK once leadership has moved, or ST_TIMEOUT. After a timeout, the leader
+ * steps down, because it cannot regain its lease in the same term. */
 CHECKED enum status consensus_transfer(struct consensus *c, uint64_t raft_id,
                                        consensus_change_cb done_cb, void *arg);
 
-/* The link to a member was made anew: what was on its way is lost, send it again soon. */
+/* Report that the link to a member was reestablished. Data in flight is assumed lost and is
+ * retransmitted soon. */
 void consensus_link_reset(struct consensus *c, uint64_t raft_id);
 
-/* The process that led this node in this term is dead, for certain: it holds no lease, so no
- * promise to it binds us, and whoever of the others is next stands for election at once. */
+/* Report that the process of this node's leader in the given term has definitely exited. It no
+ * longer holds a lease, so this follower may vote again, and the next voter in rank starts an
+ * election immediately. */
 void consensus_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term);
 
-/* Adapt the election timeout to the network, within [election_ms, election_max_ms / 2]. Never
- * shortens a running promise. */
+/* Set the election timeout, clamped to the configured range [election_ms, election_max_ms / 2].
+ * Never shortens the time for which this follower has already promised not to vote. */
 void consensus_set_election(struct consensus *c, unsigned election_ms);
 
-/* True when this leader's proposals would be refused with ST_NO_SPACE: a majority of the
- * voters, this node included, has no disk space in reserve. */
+/* Return true if so many voters, counting this leader, are out of reserved disk space that the rest
+ * cannot form a quorum. Proposals then fail with ST_NO_SPACE. */
 bool consensus_disk_full(const struct consensus *c);
 
-/* True when this node has no disk space in reserve: it may be unable to store what comes. */
+/* Return true if this node is out of reserved disk space and may be unable to store new entries. */
 bool consensus_disk_short(const struct consensus *c);
 
-/* The disk does not answer, or it does again. Terms and votes are durable before anybody hears of
- * them, and whoever writes them waits: until then the node takes part in nothing that needs that,
- * so that it can go on telling what is wrong with it. */
+/* Report that the disk has stalled or recovered. Terms and votes are persisted with blocking
+ * writes, so during a stall the node avoids anything that changes them. This keeps it responsive
+ * enough to report the problem. */
 void consensus_disk_hangs(struct consensus *c, bool hangs);
 
-/* Sample the state. Cheap; reads fresh time for the promise. Not from inside ops.send.
- * *ret is zeroed, or as an earlier sample left it: names that it holds are not copied again. */
+/* Copy the current Raft status to *ret. This is cheap, but reads the clock. *ret must be zeroed or
+ * hold an earlier result, because unchanged member names are not copied again. Must not be called
+ * from ops.send. */
 void consensus_view(const struct consensus *c, struct raft_view *ret);
 
-/* While this number is the same, only the promise in a sample can have become another one. */
+/* Return a counter that increases whenever the Raft state may have changed. While it is unchanged,
+ * a cached consensus_get_view() result stays valid, except for its time-dependent promise_us. */
 uint64_t consensus_moves(const struct consensus *c);
+
+/* Return for how many more microseconds this follower will reject other candidates, which is the
+ * basis of the leader's lease. Returns 0 if it has no leader or a leadership transfer was
+ * announced. */
 int64_t consensus_promise_us(const struct consensus *c);
 
-/* The state that is being fetched from another member, chunk by chunk. */
+/* Progress of fetching a snapshot from another member. */
 struct consensus_sync {
-	uint64_t applied_bytes; /* of commands applied since the process started */
-	bool fetching;          /* all below is zero until then */
+	uint64_t applied_bytes; /* command bytes applied since the process started */
+	bool fetching;          /* if false, the fields below are zero */
 	char from[NODE_NAME_MAX];
-	uint64_t index;      /* of that state */
-	uint64_t bytes_all;  /* of its chunks */
-	uint64_t bytes_done; /* of those that are here and checked */
-	uint64_t bytes_sent; /* that came over the network; the others were here already */
-	int64_t elapsed_ms;  /* since it began */
+	uint64_t index;      /* log index of the snapshot */
+	uint64_t bytes_all;  /* total size of its chunks */
+	uint64_t bytes_done; /* size of the chunks stored and verified */
+	uint64_t bytes_sent; /* received over the network, not found locally */
+	int64_t elapsed_ms;  /* time since the fetch started */
 };
+
+/* Store the progress of the current snapshot fetch, if any, in *ret. */
 void consensus_sync(const struct consensus *c, struct consensus_sync *ret);
 
-/* How the newest snapshot of this node's own state was taken. */
+/* Statistics for the latest snapshot that this node took. */
 struct consensus_snapshotter {
-	uint64_t nth;        /* since this process began; 0: none was taken yet */
-	uint64_t index;      /* of that state */
-	int64_t elapsed_ms;  /* from its beginning until it was durable */
-	int64_t step_max_us; /* longest time for which encoding it held up everything else */
-	unsigned chunks;     /* of it */
-	unsigned chunks_new; /* that were encoded and written; the others were there */
-	uint64_t bytes;      /* of its chunks */
-	uint64_t bytes_new;  /* of those written */
-	uint64_t kept_max;   /* bytes kept at a time of what changed while it was taken */
+	uint64_t nth;        /* snapshots taken since the process started */
+	uint64_t index;      /* log index of the snapshot */
+	int64_t elapsed_ms;  /* time from its start until it was durable */
+	int64_t step_max_us; /* longest time that encoding blocked the event loop */
+	unsigned chunks;     /* total number of chunks */
+	unsigned chunks_new; /* chunks encoded and written; the rest were reused */
+	uint64_t bytes;      /* total size of all chunks */
+	uint64_t bytes_new;  /* size of the chunks written */
+	uint64_t kept_max;   /* peak memory retained for data modified meanwhile */
 };
-/* Always the same struct; its content changes with consensus_moves(). */
+/* Return statistics for the latest local snapshot. The struct is owned by c and is updated in place
+ * as consensus_generation() advances. */
 const struct consensus_snapshotter *consensus_snapshotter(const struct consensus *c);
 
 #endif

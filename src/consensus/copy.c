@@ -14,8 +14,8 @@
 #include "os/atomic_file.h"
 
 enum {
-	PATH_BYTES = 1400,     /* a directory and a name */
-	BLOCK_BYTES = 1 << 20, /* copied at a time */
+	PATH_BYTES = 1400,     /* fits a directory and a file name */
+	BLOCK_BYTES = 1 << 20, /* size of the copy buffer */
 };
 
 static enum status copy_bytes(int in, int out)
@@ -55,7 +55,7 @@ static enum status copy_file(const char *from, const char *to)
 	return st;
 }
 
-/* False: the path is longer than any that a data directory can have. */
+/* Join dir and name. Returns false if the path is too long to belong to a data directory. */
 static bool path_of(const char *dir, const char *name, char ret[PATH_BYTES])
 {
 	int n = snprintf(ret, PATH_BYTES, "%s/%s", dir, name);
@@ -68,7 +68,7 @@ static bool is_dot(const char *name)
 	return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
 }
 
-/* linked: the files in it never change. */
+/* Copy the regular files in a directory. Set hard_link only if the files are immutable. */
 static enum status copy_files(const char *from, const char *to, bool linked, char *why,
                               size_t why_size)
 {
@@ -117,7 +117,7 @@ enum status copy_make(const char *from, const char *to, char *why, size_t why_si
 	return st;
 }
 
-/* Remove a directory that holds files only. */
+/* Remove a directory that contains only files. */
 static bool remove_files(const char *dir)
 {
 	const struct dirent *entry;
@@ -127,7 +127,7 @@ static bool remove_files(const char *dir)
 	if (d == NULL)
 		return errno == ENOENT;
 	while ((entry = readdir(d)) != NULL) {
-		/* What cannot be removed keeps the directory from being. */
+		/* If unlink() fails, rmdir() below fails too. */
 		if (!is_dot(entry->d_name) && path_of(dir, entry->d_name, path))
 			(void)unlink(path);
 	}

@@ -1,4 +1,4 @@
-/* A copy of a log's directory, to be looked at: looking at a log with libraft changes it. */
+/* Copies a Raft log directory for inspection, because loading a log with libraft modifies it. */
 #ifndef CONSENSUS_COPY_H
 #define CONSENSUS_COPY_H
 
@@ -6,13 +6,14 @@
 
 #include "base/status.h"
 
-/* Make `to`, and in it copies of the files in `from`. Chunks of the state, which nobody ever
- * changes, are linked where the file system allows it. What fails is as of durable_status(),
- * and why names the file: call copy_remove(). */
+/* Create the directory `to` and copy the Raft log directory `from` into it. Snapshot chunks are
+ * immutable and are hard-linked where possible. On failure, returns a status as for
+ * durable_status() and writes a message naming the file to error; clean up with
+ * log_copy_remove(). */
 CHECKED enum status copy_make(const char *from, const char *to, char *why, size_t why_size);
 
-/* Remove a directory with its files and those of its directory "state". Nothing else is ever in
- * one. ST_IO: something is left. */
+/* Remove a copy of a Raft log directory, including "state", its only subdirectory. Returns ST_IO if
+ * anything could not be removed. */
 CHECKED enum status copy_remove(const char *dir);
 
 #endif

@@ -5,9 +5,9 @@
 #include "consensus/limits.h"
 
 enum {
-	FORMAT = 1,                           /* libraft's only one */
-	CHECKSUMS_BYTES = 8,                  /* of the header and of the data of a batch */
-	COUNT_BYTES = 8,                      /* entries in a batch */
+	FORMAT = 1,                           /* libraft's only disk format */
+	CHECKSUMS_BYTES = 8,                  /* header and data checksums of a batch */
+	COUNT_BYTES = 8,                      /* entry count of a batch */
 	ENTRY_HEAD_BYTES = 16,                /* term, type, zeros, length */
 	ENTRY_TYPE_MAX = 3,                   /* command, barrier, change */
 	META_HEAD_BYTES = 32,                 /* format, checksum, configuration index and length */
@@ -75,7 +75,7 @@ static bool all_zeros(const uint8_t *bytes, size_t len)
 	return len == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, len - 1) == 0);
 }
 
-/* The heads of n entries make sense; *ret is how many bytes of data they announce. */
+/* Validate n entry headers and store the total length of their data in *ret. */
 static bool heads_ok(const uint8_t *heads, uint64_t n, uint64_t *ret)
 {
 	uint64_t data = 0;
@@ -96,13 +96,13 @@ static bool heads_ok(const uint8_t *heads, uint64_t n, uint64_t *ret)
 }
 
 enum batch {
-	BATCH_NONE,    /* nothing that could be a batch's header */
-	BATCH_DAMAGED, /* the header is intact, its data is not; the size is known */
-	BATCH_CUT,     /* the header is intact, the file ends before the data does */
+	BATCH_NONE,    /* no valid batch header */
+	BATCH_DAMAGED, /* intact header, so the size is known, but corrupt data */
+	BATCH_CUT,     /* intact header, but the file ends within the data */
 	BATCH_INTACT,
 };
 
-/* Judge the bytes at the beginning of `bytes` as a batch. */
+/* Classify the batch at the start of bytes. Sets *ret_len for BATCH_INTACT and BATCH_CORRUPT. */
 static enum batch batch_at(const struct crc *c, const uint8_t *bytes, size_t len, size_t *ret_len)
 {
 	const size_t fixed = CHECKSUMS_BYTES + COUNT_BYTES;
@@ -126,7 +126,7 @@ static enum batch batch_at(const struct crc *c, const uint8_t *bytes, size_t len
 	return BATCH_INTACT;
 }
 
-/* Look for an intact batch behind damage at `at`. */
+/* Search for an intact batch after a damaged region, starting at offset. */
 static void search_later(const struct crc *c, const uint8_t *bytes, size_t len, size_t at,
                          struct segment_scan *scan)
 {

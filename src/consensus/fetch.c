@@ -1,7 +1,7 @@
-/* Fetching a snapshot of the state from the leader: chunks that are here already are read from
- * our own disk, the others asked for a few at a time. A broken link costs what was on its way;
- * a new leader or a newer manifest costs what changed. Nothing is believed before its checksum
- * was counted, and the state takes the old one's place only when libraft has the manifest. */
+/* Fetches a snapshot from the leader. Chunks that exist locally are read from disk; the rest are
+ * requested a few at a time. After a link failure, only data in flight is fetched again; after a
+ * new leader or manifest, only changed chunks are. Every chunk's checksum is verified, and the
+ * store is replaced only after libraft has accepted the manifest. */
 #include "consensus/internal.h"
 
 #include <assert.h>
@@ -15,7 +15,7 @@ static uint64_t tag_of(const struct fetch *f, const struct fetch_part *part)
 	return (f->generation << ASKER_BITS | place) << ASKER_BITS | ASKER_FETCH;
 }
 
-/* The part that an answer is about; NULL when it belongs to an earlier fetch. */
+/* Return the part that a disk completion refers to, or NULL if it belongs to an earlier fetch. */
 static struct fetch_part *part_of(struct fetch *f, uint64_t tag)
 {
 	if (!f->active || tag >> ASKER_BITS != f->generation)
@@ -59,7 +59,8 @@ static bool has_entries(const struct consensus *c, raft_index index, raft_term t
 	return t->snapshot.index >= index || trail_term(t, index) == term;
 }
 
-/* True when libraft will not need the state: it knows a newer term, or has the entries. */
+/* Return true if libraft does not need the snapshot: it has a newer term or already has the
+ * entries. */
 static bool unneeded(const struct consensus *c, const struct wire *w)
 {
 	const struct raft_install_snapshot *m = &w->message.install_snapshot;
@@ -67,8 +68,8 @@ static bool unneeded(const struct consensus *c, const struct wire *w)
 	return m->term < c->raft.current_term || has_entries(c, m->last_index, m->last_term);
 }
 
-/* The leader that offered it is none any more, and the entries are here. While it is, it waits for
- * an answer to its offer. */
+/* Return true if the sender's term has ended and the log already has the entries. While the sender
+ * is still leader, the fetch continues, because it awaits a reply to InstallSnapshot. */
 static bool is_outlived(const struct consensus *c)
 {
 	const struct fetch *f = &c->fetch;
@@ -190,7 +191,7 @@ static void ask(struct consensus *c, struct fetch_part *part)
 		            TRAFFIC_NORMAL);
 }
 
-/* Have a chunk sent. */
+/* Allocate a buffer for a chunk and request its first block. */
 static void begin_asking(struct consensus *c, struct fetch_part *part)
 {
 	part->state = PART_ASKING;
@@ -249,7 +250,7 @@ static void hand_in(struct consensus *c)
 	struct fetch *f = &c->fetch;
 	bool taken;
 
-	/* libraft takes no install while its own snapshot is under way. */
+	/* libraft rejects InstallSnapshot while it is taking its own snapshot. */
 	if (c->raft.legacy.snapshot_taking)
 		return;
 	f->installing = true;
@@ -261,8 +262,8 @@ static void hand_in(struct consensus *c)
 	inside_leave(c);
 }
 
-/* When a part that was asked for counts as lost. Pieces come one after the other: while others
- * come, this one is only waiting for its turn on a slow line. */
+/* Return the time at which a block request is considered lost. Any progress extends it, because on
+ * a slow link the block may just be queued behind others. */
 static int64_t lost_ms(const struct fetch *f, const struct fetch_part *part)
 {
 	const int64_t since_ms = part->asked_ms > f->progress_ms ? part->asked_ms : f->progress_ms;
@@ -270,7 +271,7 @@ static int64_t lost_ms(const struct fetch *f, const struct fetch_part *part)
 	return since_ms + f->patience_ms;
 }
 
-/* Asked for twice, too soon. */
+/* Double the retry timeout. A duplicate block shows that a request was retried too early. */
 static void be_patient(struct fetch *f)
 {
 	f->patience_ms *= f->patience_ms < FETCH_RETRY_MAX_MS ? 2 : 1;
@@ -295,7 +296,7 @@ static void step_parts(struct consensus *c)
 	}
 }
 
-/* The sender looks at its disk: what it sends for ever must not be damaged for ever. */
+/* Ask the sender to verify its copy, so that it does not serve a corrupt chunk indefinitely. */
 static void tell_bad(struct consensus *c, const struct fetch_part *part)
 {
 	const struct chunk_name name = chunk_name_of(c->fetch.manifest, part->chunk);
@@ -315,7 +316,8 @@ static void part_built(struct consensus *c, struct fetch_part *part)
 		store_part(c, part);
 }
 
-/* Damaged or gone from our own disk: the leader's takes its place. */
+/* Download a chunk whose local copy is corrupt. If a downloaded chunk is corrupt, abort the
+ * fetch. */
 static void part_damaged(struct consensus *c, struct fetch_part *part, const struct fault *fault)
 {
 	if (part->stored) {
@@ -328,7 +330,7 @@ static void part_damaged(struct consensus *c, struct fetch_part *part, const str
 	give_up(c, "a damaged chunk");
 }
 
-/* Build some of a chunk into the state; a long one takes several steps. */
+/* Load part of a complete chunk into the new store. A large chunk takes several steps. */
 static void build(struct consensus *c)
 {
 	struct fetch *f = &c->fetch;

@@ -1,12 +1,13 @@
-/* The state machine glue: commands into log entries, log entries into the store, snapshots.
+/* The libraft state machine: batches commands into log entries, applies entries to the store, and
+ * takes and restores snapshots.
  *
- * Commands proposed between two flushes share one log entry: one disk write, one message, one
- * commit for all. An entry is
+ * Commands proposed between two flushes share one log entry, and thus one disk write, message and
+ * commit. The entry format is:
  *
  *   u8 version (1), u8 0, u16 n, n times (u32 length, command), zeros up to a multiple of 8
  *
- * and its commands are applied in order under the entry's index. Outcomes are told after
- * libraft has been left. */
+ * The commands are applied in order, all at the entry's index. Their outcomes are delivered after
+ * libraft returns. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +53,7 @@ void outcomes_tell(struct consensus *c)
 
 	if (all.n == 0)
 		return;
-	/* Telling may propose again: the list is ours now, a new one grows meanwhile. */
+	/* Detach the list, because a callback may propose commands and add new outcomes. */
 	memset(&c->outcomes, 0, sizeof c->outcomes);
 	buf_init(&c->outcomes.results, INFLIGHT_BYTES_MAX);
 	for (i = 0; i < all.n; i++) {
@@ -84,7 +85,8 @@ static void tell_tags(struct consensus *c, const uint64_t *tags, size_t n, enum 
 	}
 }
 
-/* libraft may look at the request until it has been left: it goes to the spent ones. */
+/* Move an entry to the retired list. It cannot be freed until libraft returns, because libraft may
+ * still access the request. */
 static void inflight_drop(struct consensus *c, struct inflight *f)
 {
 	queue_remove(&f->link);
@@ -144,7 +146,7 @@ void machine_beyond(struct consensus *c)
 	inside_fatal(c, why);
 }
 
-/* Apply one command of an entry; f is set when its proposer waits on this node. */
+/* Apply one command of an entry. tag is non-NULL if a local proposal awaits the result. */
 static void apply_one(struct consensus *c, raft_index index, const uint8_t *bytes, size_t len,
                       const uint64_t *tag)
 {
@@ -167,7 +169,7 @@ static void apply_one(struct consensus *c, raft_index index, const uint8_t *byte
 	buf_close(&result);
 }
 
-/* The proposals that wait for the entry at index, or NULL. */
+/* Return the local proposals waiting for the entry at index, or NULL. */
 static struct inflight *inflight_at(struct consensus *c, raft_index index, size_t n)
 {
 	struct queue *front = queue_front(&c->inflights);
@@ -179,8 +181,9 @@ static struct inflight *inflight_at(struct consensus *c, raft_index index, size_
 	return f->index == index && f->n == n && still_ours(c, f) ? f : NULL;
 }
 
-/* f is committed, its clients are about to be answered. Whoever does not wait for answers goes on
- * while an entry is being committed: then waiting brings nothing, and is left for a while. */
+/* Update the group commit state after f commits, before its clients receive replies. Pipelining
+ * clients keep sending during a commit, so waiting for them gains nothing; if that happens
+ * repeatedly, suspend waiting for a while. */
 static void gather_note(struct consensus *c, const struct inflight *f)
 {
 	struct gather *g = &c->gather;
@@ -247,19 +250,18 @@ static int machine_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], un
 	struct raft_buffer *one;
 	int rv = RAFT_NOMEM;
 
-	/* While starting: with the next commit. */
+	/* Take no snapshot during startup. libraft retries on the next commit. */
 	if (!c->started)
 		return RAFT_BUSY;
-	/* libraft takes a snapshot before it has noted that a configuration among the entries just
-	 * applied is committed: the snapshot would carry the one before it, and with the entry gone
-	 * this node would count majorities over a past configuration for ever. The next commit
-	 * asks again. */
+	/* libraft takes a snapshot before it marks a newly applied configuration as committed. The
+	 * snapshot would contain the previous configuration, and after log compaction this node
+	 * would compute quorums from it permanently. libraft retries on the next commit. */
 	if (c->raft.configuration_uncommitted_index != 0)
 		return RAFT_BUSY;
 	one = raft_malloc(sizeof *one);
 	if (one == NULL)
 		return RAFT_NOMEM;
-	/* The content follows when the snapshot is taken: snapshotter_put(). */
+	/* This is a placeholder; snapshotter_put() supplies the actual contents. */
 	one->base = calloc(1, 1);
 	one->len = 1;
 	if (one->base == NULL)
@@ -290,7 +292,7 @@ static int machine_snapshot_done(struct raft_fsm *fsm, struct raft_buffer *bufs[
 	return 0;
 }
 
-/* On success the buffer is ours to release. */
+/* Restore the store from a snapshot manifest. Takes ownership of buf on success. */
 static int machine_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
 	struct consensus *c = fsm->data;
@@ -367,7 +369,7 @@ bool consensus_disk_full(const struct consensus *c)
 		reporting += known;
 		healthy += known && capacity >= CAPACITY_MIN_KIB;
 	}
-	/* Too few have reported: draw no bad conclusion. */
+	/* Do not report a full disk if too few voters have reported their capacity. */
 	return reporting > voters / 2 && healthy <= voters / 2 &&
 	       reporting - healthy > (voters - 1) / 2;
 }
@@ -434,7 +436,7 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 	return ST_OK;
 }
 
-/* The collected commands as one entry in libraft's memory. */
+/* Encode the batch as one log entry, allocated with raft_malloc(). */
 static enum status batch_entry(struct batch *b, struct raft_buffer *ret)
 {
 	struct raft_buffer entry;
@@ -486,7 +488,7 @@ static enum status batch_submit(struct consensus *c)
 	c->inflight_bytes += f->size;
 	return ST_OK;
 err_entry:
-	/* Out of memory libraft may have kept the entry: rather lose it than free it twice. */
+	/* After RAFT_NOMEM, libraft may have kept the entry. Prefer a leak to a double free. */
 	if (rv != RAFT_NOMEM)
 		raft_free(entry.base);
 err_inflight:

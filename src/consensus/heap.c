@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-static _Atomic(void *) reserve; /* NULL: it is being used */
+static _Atomic(void *) reserve; /* NULL while the reserve is released */
 
-/* Any thread may have used it, or need it. */
+/* Reallocate the reserve if it was released. Thread-safe. */
 static void fill_reserve(void)
 {
 	void *none = NULL;
@@ -20,7 +20,7 @@ static void fill_reserve(void)
 		free(fresh);
 }
 
-/* True when there was some: it is worth trying again. */
+/* Free the reserve. Returns true if there was one, so that a retry may succeed. */
 static bool give_reserve(void)
 {
 	void *old = atomic_exchange(&reserve, NULL);

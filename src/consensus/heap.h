@@ -1,15 +1,16 @@
-/* Memory for libraft that is there when the system has none left.
+/* An allocator for libraft with an emergency memory reserve.
  *
- * libraft ends the process, or reads through NULL, at several places where an allocation is
- * refused. So some memory is set aside for it. When the system refuses, that is given back, and the
- * allocation is made of it; what the process frees afterwards fills it again. This lasts through
- * a shortage that a crowd of connections makes, not through one that stays. */
+ * In several places, libraft aborts or dereferences NULL if an allocation fails. On failure, this
+ * allocator frees its reserve and retries; later frees replenish the reserve. This covers a
+ * temporary shortage, such as a burst of connections, but not a sustained one. */
 #ifndef CONSENSUS_HEAP_H
 #define CONSENSUS_HEAP_H
 
-enum { HEAP_RESERVE_BYTES = 16 * 1024 * 1024 }; /* never touched: address space, until it is used */
+/* never accessed, so it uses only address space */
+enum { HEAP_RESERVE_BYTES = 16 * 1024 * 1024 };
 
-/* From now on libraft allocates this way. Before it is used at all. */
+/* Install a libraft allocator that falls back on an emergency reserve when memory runs out. Call
+ * before any other use of libraft. */
 void heap_reserve(void);
 
 #endif

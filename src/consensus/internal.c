@@ -12,8 +12,8 @@ void inside_enter(struct consensus *c)
 	c->io.capacity = c->disk->capacity;
 }
 
-/* A new leader commits an entry of its own term: before that it knows neither what is
- * committed nor may it serve reads. libraft adds one only when it holds uncommitted entries. */
+/* A new leader must commit an entry in its own term before it knows the commit index and can serve
+ * reads. libraft appends one only if the log has uncommitted entries. */
 /* NOLINTNEXTLINE(misc-no-recursion): c->after lets inside_after() in only once */
 static void settle(struct consensus *c)
 {
@@ -32,7 +32,7 @@ static void settle(struct consensus *c)
 	inside_leave(c);
 }
 
-/* One number for all that consensus_view() shows, except the promise. */
+/* Hash the state reported by consensus_get_view(), except the promise, to detect changes. */
 static uint64_t state_hash(const struct consensus *c)
 {
 	const struct raft *r = &c->raft;
@@ -64,7 +64,8 @@ static void tell_changed(struct consensus *c)
 		c->ops.changed(c->ops.arg);
 }
 
-/* Look at what libraft did and tell the owner, who may call back in: then look once more. */
+/* Process libraft's state changes and invoke the application's callbacks. Repeat if a callback
+ * reenters libraft. */
 /* NOLINTNEXTLINE(misc-no-recursion): c->after lets it in only once */
 static void inside_after(struct consensus *c)
 {
@@ -102,7 +103,8 @@ void inside_fatal(struct consensus *c, const char *why)
 		return;
 	c->failed = true;
 	inside_trace(c, 1, "%s", why);
-	/* Who starts it is told by consensus_start(), and can close what libraft is not in. */
+	/* During startup, consensus_start() returns the error, so that its caller can clean up
+	 * outside libraft. */
 	if (!c->started)
 		snprintf(c->why, sizeof c->why, "%s", why);
 	else
@@ -165,7 +167,8 @@ enum status inside_status(int rv)
 	}
 }
 
-/* For every message: printf would be a fifth of its way in. */
+/* Formatted by hand: this runs for every message, and printf would take a fifth of the receive
+ * path's time. */
 void address_of(const char *name, uint64_t id, char ret[ADDRESS_MAX])
 {
 	const size_t len = strnlen(name, NODE_NAME_MAX - 1);
@@ -195,7 +198,8 @@ void address_name(const char *address, char ret[NODE_NAME_MAX])
 	ret[len] = '\0';
 }
 
-/* The trail is a ring of (last index of a run, its term); size 0 when it never had a record. */
+/* The trail is a ring buffer with one (last index, term) record per term. Its size is 0 until the
+ * first record is added. */
 raft_index trail_last(const struct raft_trail *t)
 {
 	if (t->front == t->back)
@@ -241,8 +245,7 @@ size_t voters_of(const struct raft_configuration *conf)
 	return voters;
 }
 
-/* A member's record; made when it is in the configuration, in the place of one that no longer
- * is. NULL for strangers. */
+/* A new peer may reuse the slot of a member that has left the configuration. */
 struct peer *peer_of(struct consensus *c, raft_id id)
 {
 	struct peer *place = NULL;
@@ -270,7 +273,7 @@ raft_id leader_of(const struct consensus *c)
 
 	if (r->state == RAFT_LEADER)
 		return r->id;
-	/* libraft keeps an old leader's name when the term has moved on. */
+	/* libraft keeps the previous leader's ID after the term advances. */
 	if (r->state == RAFT_FOLLOWER && c->leader_term == r->current_term)
 		return r->follower_state.current_leader.id;
 	return 0;

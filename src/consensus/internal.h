@@ -1,13 +1,13 @@
-/* The inside of the consensus module, shared by its files.
+/* Private declarations of the consensus module.
  *
- * libraft's struct raft is public; its fields are read here (log, timers, configuration) and
- * written in six places only: the randomized timeout (timer.c), the candidate's phase (timer.c),
- * a leader that is dead (timer.c), a membership request that libraft forgot to take back
- * (change.c), this node's own role while it is asked for its vote (receive.c), and the leader that
- * there was none of (commit_checkpoint.c).
+ * This module reads the log, timer and configuration fields of libraft's public struct raft. It
+ * writes to the struct in only six places: to set the randomized timeout, set the candidate's phase
+ * and clear a dead leader (timer.c); to clear a membership request that libraft left behind
+ * (change.c); to adjust this node's role during a vote request (receive.c); and to clear the
+ * synthetic leader at startup (commit_checkpoint.c).
  *
- * Every way into libraft is bracketed by inside_enter() and inside_leave(); what libraft did is
- * then looked at once, in inside_after(), and told to the owner outside of libraft. */
+ * Every call into libraft is enclosed in libraft_enter() and libraft_leave(). After libraft
+ * returns, process_state_changes() inspects its state and invokes the application's callbacks. */
 #ifndef CONSENSUS_INTERNAL_H
 #define CONSENSUS_INTERNAL_H
 
@@ -21,279 +21,340 @@
 #include "consensus/snapshotter.h"
 #include "consensus/wire.h"
 
-/* Entries on their way to a member: send_window.c. */
+/* Flow control state for the log entries that the leader sends to one member. See send_window.c. */
 struct way {
-	struct queue runs;        /* struct run: what the link has not taken yet, in log order */
-	char name[NODE_NAME_MAX]; /* of the member */
-	raft_term term;           /* in which this node leads and sends them */
-	raft_index first;         /* of them */
-	raft_index last;          /* of them; 0: none are */
-	raft_index match;         /* as last seen */
+	struct queue runs;        /* struct run: sends waiting for link capacity, in log order */
+	char name[NODE_NAME_MAX]; /* node name of the member */
+	raft_term term;           /* leader term in which the entries are sent */
+	raft_index first;         /* first index queued or in flight */
+	raft_index last;          /* last index queued or in flight, or 0 if none */
+	raft_index match;         /* match index at the last check */
 	raft_index commit_sent;   /* highest commit index conveyed to the member */
-	int64_t moved_ms;         /* when something was last sent or acknowledged */
-	int64_t heartbeat_ms;     /* when the member was last sent an empty message */
-	int64_t refused_ms;       /* when a refusal last made us start anew */
+	int64_t moved_ms;         /* time of the last send or acknowledgment */
+	int64_t heartbeat_ms;     /* time of the last empty AppendEntries */
+	int64_t refused_ms;       /* time at which a rejection last reset the window */
 };
 
-/* What is known of a member besides libraft's own records. */
+/* Per-member replication state that libraft does not track. */
 struct peer {
-	raft_id id;              /* 0: unused */
-	unsigned short features; /* as it last said */
-	unsigned short capacity; /* disk space in reserve, KiB, as it last said */
-	raft_index snapshot;     /* last index of the snapshot on its way to it, or 0 */
-	int64_t snapshot_ms;     /* when that was sent */
-	struct way way;          /* what it is being sent */
+	raft_id id;              /* 0 if the slot is unused */
+	unsigned short features; /* last reported feature flags */
+	unsigned short capacity; /* last reported reserved disk space, in KiB */
+	raft_index snapshot;     /* last index of the snapshot being sent, or 0 */
+	int64_t snapshot_ms;     /* time at which that snapshot was sent */
+	struct way way;          /* entries being sent to the member */
 };
 
-/* When the leader sends its commit index: see consensus_announce_commit(). */
+/* Schedules the leader's commit index notifications to followers. See
+ * consensus_announce_commit(). */
 struct announcement {
 	raft_index commit;   /* commit index at the last call */
 	raft_index released; /* members are notified without further delay up to this index */
 	int64_t due_ms;      /* when `released` advances to `commit` */
 };
 
-/* A log entry with commands of this node, from raft_apply() to its commit. */
+/* A log entry proposed by this node, tracked from raft_apply() until it commits. */
 struct inflight {
-	struct raft_apply apply; /* libraft's */
-	struct queue link;       /* in log order, until it is spent */
-	struct inflight *spent;  /* next spent one */
-	raft_index index;        /* of the entry */
-	raft_term term;          /* of the entry */
-	size_t size;             /* bytes of the entry */
-	int64_t since_us;        /* when it was submitted */
-	bool gathered;           /* it could have waited for its commands: see struct gather */
-	size_t n;                /* commands */
-	uint64_t tags[];         /* theirs, in order */
+	struct raft_apply apply; /* libraft request */
+	struct queue link;       /* node in consensus.inflights, until retired */
+	struct inflight *spent;  /* next entry in consensus.retired */
+	raft_index index;
+	raft_term term;
+	size_t size;             /* entry size in bytes */
+	int64_t since_us;
+	bool gathered;           /* group commit was active for this entry */
+	size_t n;                /* number of commands */
+	uint64_t tags[];         /* proposal tag of each command, in order */
 };
 
-/* An outcome to be told when libraft has been left. */
+/* The outcome of a proposal, queued for delivery after libraft returns. */
 struct outcome {
-	uint64_t tag;     /* of the proposal */
-	enum status st;   /* as ops.proposed() gets it */
-	raft_index index; /* ST_OK: of the entry */
-	size_t at;        /* ST_OK: where the result starts in results */
-	size_t len;       /* of the result */
+	uint64_t tag;     /* tag passed to consensus_propose() */
+	enum status st;   /* status for ops.on_proposal_done */
+	raft_index index; /* log index, if st is ST_OK */
+	size_t at;        /* offset of the result in outcome_queue.results */
+	size_t len;       /* length of the result */
 };
 
+/* Proposal outcomes waiting to be passed to ops.on_proposal_done. */
 struct outcomes {
 	struct outcome *items; /* owned */
-	size_t n;              /* used */
-	size_t cap;            /* allocated */
-	struct buf results;    /* bytes of the results */
+	size_t n;              /* items in use */
+	size_t cap;            /* items allocated */
+	struct buf results;    /* concatenated command results */
 };
 
-/* Commands collected for the next entry. */
+/* Proposed commands collected for the next Raft log entry. */
 struct batch {
-	struct buf bytes; /* framed: see fsm.c */
-	uint64_t *tags;   /* owned; BATCH_COMMANDS_MAX of them */
-	size_t n;         /* commands */
-	int64_t since_us; /* when the first of them came */
+	struct buf bytes; /* length-prefixed commands; see fsm.c */
+	uint64_t *tags;   /* owned array of BATCH_COMMANDS_MAX proposal tags */
+	size_t n;         /* number of commands */
+	int64_t since_us; /* time at which the first command was added */
 };
 
-/* For how many commands the next entry waits when none is on its way.
+/* Group commit state: how many commands the next log entry waits for when none is in flight.
  *
- * Clients that wait for an answer before they go on fall into two groups otherwise: one's commands
- * are committed while the other's wait, and everybody waits for two commits. When an entry is
- * committed and answered, its clients will be back at once; then one entry has the commands of all.
- */
+ * Clients that wait for each reply tend to split into two alternating groups, one committing while
+ * the other waits, so every request takes two commits. Such clients send again right after a reply,
+ * so a short delay lets one entry carry the commands of both groups. */
 struct gather {
-	size_t expected;  /* with so many commands it leaves; 0: at once */
-	int64_t until_us; /* it leaves without them */
-	unsigned misses; /* waited in a row, and as many came while it was committed all the same */
-	unsigned rest;   /* entries that do not wait, after too many misses */
+	size_t expected;  /* flush at this many commands; 0 means immediately */
+	int64_t until_us; /* flush at this time even with fewer commands */
+	unsigned misses; /* consecutive waits after which many commands still arrived late */
+	unsigned rest;   /* entries left to flush without waiting, after too many misses */
 };
 
+/* Type of a Raft membership change. */
 enum change_kind {
 	CHANGE_NONE,
-	CHANGE_ADD,     /* a learner, in two steps */
-	CHANGE_PROMOTE, /* a learner to a voter */
-	CHANGE_DEMOTE,  /* a voter to a learner */
-	CHANGE_REMOVE,  /* a member or a plan */
-	CHANGE_RECORD,  /* a plan: a spare, for good */
+	CHANGE_ADD,     /* add a learner, in two steps */
+	CHANGE_PROMOTE, /* promote a learner to voter */
+	CHANGE_DEMOTE,  /* demote a voter to learner */
+	CHANGE_REMOVE,  /* remove a member or a recorded plan */
+	CHANGE_RECORD,  /* record a membership plan as a spare that is never promoted */
 };
 
-/* The membership change under way. */
+/* The Raft membership change in progress. */
 struct change {
 	enum change_kind kind;
-	struct raft_change request; /* libraft's */
-	raft_id id;                 /* whom it is about */
-	raft_term term;             /* in which it was asked for */
+	struct raft_change request; /* libraft request */
+	raft_id id;                 /* member being changed */
+	raft_term term;             /* term in which the change was requested */
 	consensus_change_cb cb;
 	void *arg;
 };
 
-/* The leadership transfer under way. */
+/* The leadership transfer in progress. */
 struct transfer {
 	bool active;
-	struct raft_transfer request; /* libraft's */
-	raft_term term;               /* in which it began */
+	struct raft_transfer request; /* libraft request */
+	raft_term term;               /* term in which the transfer started */
 	consensus_change_cb cb;
 	void *arg;
 };
 
+/* A Raft node: the libraft instance with its batching, flow control and snapshot state. */
 struct consensus {
 	struct raft raft;
-	struct raft_io io;         /* what libraft sees: wraps disk */
-	struct raft_io *disk;      /* the owner's storage */
-	struct chunk_disk *chunks; /* the owner's, for the state */
+	struct raft_io io;         /* wrapper around disk, passed to libraft */
+	struct raft_io *disk;      /* log storage; borrowed */
+	struct chunk_disk *chunks; /* snapshot chunk storage; borrowed */
 	struct raft_fsm fsm;
 	struct raft_tracer tracer;
 	struct store *store;
 	struct consensus_config config;
 	struct consensus_ops ops;
 	char name[NODE_NAME_MAX];
-	char address[ADDRESS_MAX];           /* our own in the configuration */
-	char from_address[ADDRESS_MAX];      /* of the message being handled */
-	char why[RAFT_ERRMSG_BUF_SIZE + 64]; /* why starting failed */
-	bool inited;                         /* raft_init() worked: raft_close() is due */
-	bool started;                        /* consensus_start() worked */
+	char address[ADDRESS_MAX];           /* this node's address in the configuration */
+	char from_address[ADDRESS_MAX];      /* sender of the current message */
+	char why[RAFT_ERRMSG_BUF_SIZE + 64]; /* startup error message */
+	bool inited;                         /* raft_init() succeeded; raft_close() is required */
+	bool started;                        /* consensus_start() succeeded */
 	bool closing;                        /* consensus_close() was called */
-	bool failed;                         /* ops.fatal() was called */
-	enum status usable;                  /* outcome of raft_init(), told by consensus_start() */
-	unsigned depth;                      /* calls into libraft under way */
-	uint64_t moves;                      /* grows with each of them, twice */
-	bool after;                          /* inside_after() is running */
-	bool again;                          /* ... and has to look once more */
-	bool late;                           /* what is handed in is of an older term */
-	bool disk_hangs;                     /* see consensus_disk_hangs() */
-	raft_term loaded_term;               /* of the snapshot that is being loaded */
-	raft_index loaded_index;             /* of the same */
-	raft_id loaded_vote;                 /* on the disk when it was started ... */
-	raft_term loaded_vote_term;          /* ... in this term */
+	bool failed;                         /* a fatal error occurred */
+	enum status usable;                  /* result of raft_init(), for consensus_start() */
+	unsigned depth;                      /* nesting depth of calls into libraft */
+	uint64_t moves;                      /* incremented on entering and leaving libraft */
+	bool after;                          /* process_state_changes() is running */
+	bool again;                          /* process_state_changes() needs another pass */
+	bool late;                           /* the current message is from an older term */
+	bool disk_hangs;                     /* see consensus_set_disk_stalled() */
+	raft_term loaded_term;               /* term of the snapshot being loaded */
+	raft_index loaded_index;             /* index of the snapshot being loaded */
+	raft_id loaded_vote;                 /* vote read from disk at startup */
+	raft_term loaded_vote_term;          /* term of loaded_vote */
 	raft_io_tick_cb tick_cb;
 	raft_io_recv_cb recv_cb;
 	raft_io_close_cb io_closed_cb;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	struct queue stuck;     /* appends that a failed disk never answers */
-	struct prng prng;       /* of timeouts */
-	int64_t last_ms;        /* libraft's clock never goes back */
-	int64_t last_tick_us;   /* no two ticks in the same millisecond */
-	unsigned roll_ms;       /* randomized timeout as last set by us */
-	int64_t promised_ms;    /* when the running promise ends, or 0 */
-	raft_term orphan_term;  /* the process that led this term is dead; 0: none was ... */
-	raft_id orphan_leader;  /* ... of this member */
-	bool roll_orphan;       /* the timeout was drawn because of that */
-	raft_term leader_term;  /* in which the current leader spoke to us */
-	raft_id leader_id;      /* that leader, as the timeout was ranked for */
-	struct hand_over grant; /* our leader's word that this candidate may start */
+	struct queue stuck;     /* appends left pending after a disk failure */
+	struct prng prng;       /* randomizes election timeouts */
+	int64_t last_ms;        /* latest time read; keeps the clock monotonic */
+	int64_t last_tick_us;   /* limits ticks to one per millisecond */
+	unsigned roll_ms;       /* election timeout last set by timer.c */
+	int64_t promised_ms;    /* end of the promise not to vote, or 0 */
+	raft_term orphan_term;  /* term whose leader is known to be dead, or 0 */
+	raft_id orphan_leader;  /* leader of dead_leader_term */
+	bool roll_orphan;       /* the timeout was chosen for a dead leader */
+	raft_term leader_term;  /* term of the last message from the leader */
+	raft_id leader_id;      /* leader for which the timeout was chosen */
+	struct hand_over grant; /* transfer announced by the leader */
 	struct peer peers[MEMBERS_MAX];
-	int64_t runs_ms;    /* when runs that wait were last looked at */
+	int64_t runs_ms;    /* time of the last send window poll */
 	struct buf out;     /* message being encoded */
-	struct batch batch; /* next entry */
+	struct batch batch; /* commands for the next entry */
 	struct gather gather;
 	struct announcement announcement;
-	struct queue inflights; /* struct inflight, oldest first */
-	struct inflight *spent; /* those that libraft may still look at */
+	struct queue inflights; /* struct inflight_entry, oldest first */
+	struct inflight *spent; /* entries to free after libraft returns */
 	size_t n_inflight;      /* entries in inflights */
 	size_t inflight_commands;
 	size_t inflight_bytes;
 	struct outcomes outcomes;
-	struct raft_barrier barrier; /* the one of consensus_settle() */
-	raft_term settled;           /* term in which it was submitted */
+	struct raft_barrier barrier; /* a new leader's no-op entry */
+	raft_term settled;           /* term for which the barrier was submitted */
 	struct change change;
 	struct transfer transfer;
-	uint64_t marked_bytes;          /* of snapshot.all_bytes when what is committed was noted */
-	struct snapshotter snapshotter; /* of our own state */
-	struct fetch fetch;             /* of the leader's */
-	struct block_read *block_reads; /* for members; SERVE_READS_MAX, or NULL; owned */
-	uint64_t seen_hash;             /* of the state as the owner last heard of it */
+	uint64_t marked_bytes;          /* total applied bytes at the last commit checkpoint */
+	struct snapshotter snapshotter; /* takes local snapshots */
+	struct fetch fetch;             /* fetches the leader's snapshot */
+	struct block_read *block_reads; /* SERVE_READS_MAX slots, or NULL; owned */
+	uint64_t seen_hash;             /* state hash at the last ops.on_state_change */
 };
 
-/* Brackets around everything that can run libraft. */
+/* Begin a section that calls into libraft. Must be paired with libraft_leave(). Sections may
+ * nest. */
 void inside_enter(struct consensus *c);
+
+/* End a section begun with libraft_enter(). Leaving the outermost one processes Raft state changes
+ * and may invoke application callbacks. */
 void inside_leave(struct consensus *c);
 
-/* Stop for good: see ops.fatal. */
+/* Put the Raft node into a permanent failed state. The first error is reported through
+ * ops.on_fatal, or by consensus_start() during startup. */
 void inside_fatal(struct consensus *c, const char *why);
+
+/* Format a diagnostic and pass it to ops.trace, if set. Levels range from 1 (error) to 5
+ * (trace). */
 void inside_trace(struct consensus *c, int level, const char *fmt, ...) PRINTF(3, 4);
 
-/* Milliseconds of the owner's clock, never going back. */
+/* Return the ops.now_us clock in milliseconds. The result never decreases. */
 int64_t inside_now_ms(struct consensus *c);
+
+/* Convert a libraft return code to a status. Unrecognized errors become ST_IO. */
 enum status inside_status(int rv);
 
-/* Address in the configuration: name#incarnation. */
+/* Format a member's address for the Raft configuration: "name#id", with the Raft ID in hex. */
 void address_of(const char *name, uint64_t id, char ret[ADDRESS_MAX]);
+
+/* Extract the node name from a Raft member address of the form "name#id". */
 void address_name(const char *address, char ret[NODE_NAME_MAX]);
 
-/* The log as libraft's own trail records it. Term 0: no such entry (any more). */
+/* Return the term of the log entry at index, or 0 if it does not exist or was compacted. The trail
+ * is libraft's in-memory record of log indexes and terms. */
 raft_term trail_term(const struct raft_trail *t, raft_index index);
+
+/* Return the index of the last log entry, or the snapshot index if the log is empty. */
 raft_index trail_last(const struct raft_trail *t);
 
+/* Return the server with this ID in a Raft configuration, or NULL. */
 const struct raft_server *server_of(const struct raft_configuration *conf, raft_id id);
+
+/* Return the number of voters in a Raft configuration. */
 size_t voters_of(const struct raft_configuration *conf);
+
+/* Return a member's replication state, creating it if necessary. Returns NULL if there is none and
+ * id is not in the Raft configuration. */
 struct peer *peer_of(struct consensus *c, raft_id id);
 
-/* The leader that this node follows in the present term, or 0. */
+/* Return the Raft ID of the current term's leader, which may be this node, or 0 if it is
+ * unknown. */
 raft_id leader_of(const struct consensus *c);
 
-/* raft_io.c: the raft_io that libraft sees. */
+/* Initialize c->io, the raft_io that connects libraft to the storage backend and the network. */
 void shim_init(struct consensus *c);
 
-/* receive.c: a held back install message goes to libraft. */
+/* Pass a deferred InstallSnapshot message to libraft, once its chunks have been fetched. */
 void receive_install(struct consensus *c, raft_id from, const char *from_name, const uint8_t *bytes,
                      size_t len);
 
-/* outbox.c: libraft's messages on their way out. */
+/* Implement raft_io.send: encode a libraft message and send it through ops.send. */
 int shim_send(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
               raft_io_send_cb cb);
 
-/* outbox.c: what is in c->out goes to that member. */
+/* Send the encoded message in c->out to a member. */
 void send_to_member(struct consensus *c, raft_id id, const char *name, enum traffic traffic);
 
-/* send_window.c: entries on their way. */
+/* Initialize an empty send window, which tracks the log entries being sent to one member. */
 void runs_init(struct way *way);
-/* Nothing is under way any more; what waits is given back to libraft. */
+/* Treat all entries in flight as lost, and complete the queued libraft send requests with
+ * status. */
 void runs_forget(struct way *way, int status);
+
+/* Reset the send windows of all members, completing queued requests with RAFT_CANCELED. */
 void runs_close(struct consensus *c);
-/* True: the order is kept, its callback comes when all of it was sent, perhaps before the return.
- * False: there is nothing in it that has to be sent. */
+/* Queue an AppendEntries message for a member, skipping entries already in flight. Returns true if
+ * it was queued; cb then runs when all entries are sent, possibly before this returns. Returns
+ * false, without calling cb, if there is nothing new to send or allocation fails. */
 CHECKED bool runs_take(struct consensus *c, struct peer *peer, struct raft_io_send *order,
                        const struct raft_message *m, raft_io_send_cb cb);
-/* Send an empty message in the place of this one. */
+/* Send a copy of the AppendEntries message m without its entries, as a heartbeat. */
 void runs_heartbeat(struct consensus *c, struct peer *peer, const struct raft_message *m);
-/* A member refused what it was sent behind this index. */
+/* Handle a member's rejection of the entries after index `rejected` by resetting its send window.
+ * Repeated rejections caused by the same gap are ignored. */
 void runs_refused(struct consensus *c, raft_id id, raft_index rejected);
-/* Send what the links take by now. */
+/* Send queued log entries to all members, as far as their links have capacity. */
 void runs_pump(struct consensus *c);
+
+/* Return the time in milliseconds at which queued entries or a commit index notification next need
+ * processing, or INT64_MAX if there are none. */
 int64_t runs_due_ms(const struct consensus *c);
 
-/* fsm.c: the state machine glue. */
-/* When the batch leaves at the latest. */
+/* Return the time in microseconds by which the pending batch of commands must be flushed: 0 for
+ * immediately, or INT64_MAX if it is empty. */
 int64_t batch_due_us(const struct consensus *c);
+
+/* Initialize the libraft state machine callbacks and the proposal buffers. */
 void machine_init(struct consensus *c);
-/* The state that is to be applied is newer than what this node takes: it goes no further. */
+/* Raise a fatal error because the replicated state has a newer version than this node supports. */
 void machine_beyond(struct consensus *c);
+
+/* Free the proposal buffers. No entries may be in flight. */
 void machine_close(struct consensus *c);
+
+/* Queue the outcome st for every proposal that was submitted to Raft and is not yet applied. */
 void inflight_fail(struct consensus *c, enum status st);
+
+/* Fail pending proposals if leadership was lost, and free completed entries. Call after libraft
+ * returns. */
 void inflight_after(struct consensus *c);
+
+/* Call ops.on_proposal_done for each queued outcome. Must not be called from within libraft. */
 void outcomes_tell(struct consensus *c);
+
+/* Queue a proposal's outcome for delivery, copying o->len bytes of result. Allocation failure is
+ * fatal. */
 void outcome_add(struct consensus *c, const struct outcome *o, const uint8_t *result);
 
-/* commit_checkpoint.c: what is known to be committed, from one start to the next. */
+/* During startup, apply the log up to the commit index saved by the previous run, if any. */
 void mark_apply(struct consensus *c);
+
+/* Save the commit index to disk if at least config.checkpoint_bytes of commands were applied since
+ * it was last saved. */
 void mark_after(struct consensus *c);
 
-/* timer.c: randomized timeouts. */
+/* Replace libraft's random election timeout with one staggered by voter rank, to avoid split votes.
+ * Call after libraft returns. */
 void timer_after(struct consensus *c);
+
+/* Return a candidate whose election has timed out to the pre-vote phase, so that it does not keep
+ * incrementing its term. Call before each libraft tick. */
 void timer_before_tick(struct consensus *c);
 
-/* change.c: membership and transfer. */
+/* Advance the pending membership change and leadership transfer, and invoke their callbacks if they
+ * have finished. Call after libraft returns. */
 void change_after(struct consensus *c);
+
+/* Complete the pending membership change and leadership transfer, if any, with status st. */
 void change_fail(struct consensus *c, enum status st);
 
-/* validate.c: what libraft may see. */
+/* Check that a decoded peer message is safe to pass to libraft, which asserts on inconsistent
+ * input. The caller must drop the message unless this returns ST_OK. */
 CHECKED enum status validate_message(struct consensus *c, raft_id from, struct wire *w);
 
-/* What a disk gave back, before libraft sees it. */
+/* Persistent Raft state as loaded from disk, to be validated before libraft uses it. */
 struct loaded {
 	raft_term term;
 	raft_id vote;
-	const struct raft_snapshot *snapshot; /* NULL: none */
+	const struct raft_snapshot *snapshot; /* NULL if there is no snapshot */
 	raft_index start;                     /* index of the first entry */
 	const struct raft_entry *entries;
 	size_t n;
 };
+
+/* Check that the term, vote, snapshot and log loaded from disk are consistent. Returns ST_OK, or
+ * ST_CORRUPT with a static description in *reason. */
 CHECKED enum status validate_loaded(const struct loaded *l, const char **why);
 
 #endif

@@ -1,4 +1,4 @@
-/* The named limits of the consensus module, each with its reason. */
+/* Limits and tuning constants of the consensus module. */
 #ifndef CONSENSUS_LIMITS_H
 #define CONSENSUS_LIMITS_H
 
@@ -8,57 +8,88 @@
 #include "store/limits.h"
 
 enum {
-	ADDRESS_MAX = NODE_NAME_MAX + 18, /* name, '#', 16 hexadecimal digits */
-	BATCH_MAX = 256 * 1024,           /* one log entry: small beside a disk segment of 8 MiB */
-	BATCH_COMMANDS_MAX = 1024,        /* in one log entry; more only lengthens one apply */
-	INFLIGHT_ENTRIES_MAX = 4096,      /* entries on the way to one follower, libraft's limit */
-	INFLIGHT_COMMANDS_MAX = 65536,    /* proposals waiting for their commit */
-	INFLIGHT_BYTES_MAX = 32 * 1024 * 1024, /* of the same, so that memory stays bounded */
-	GATHER_ENTRIES = 1, /* on their way keep the disks busy; what comes meanwhile shares one */
-	GATHER_MAX_US = 1000,  /* but waits no longer than this: far members answer late */
-	GATHER_MISSES_MAX = 3, /* entries that waited in vain: their clients do not wait for us */
-	GATHER_REST = 64,      /* entries that do not wait then, before it is tried again */
+	/* Raft address: node name, '#' and 16 hexadecimal digits */
+	ADDRESS_MAX = NODE_NAME_MAX + 18,
+	/* Maximum bytes in a command batch (one log entry); small relative to an 8 MiB segment. */
+	BATCH_MAX = 256 * 1024,
+	/* Maximum commands per log entry; more would only make each apply take longer. */
+	BATCH_COMMANDS_MAX = 1024,
+	/* libraft's limit on unacknowledged entries per follower */
+	INFLIGHT_ENTRIES_MAX = 4096,
+	INFLIGHT_COMMANDS_MAX = 65536,    /* maximum proposed but uncommitted commands */
+	/* bounds the memory held by uncommitted commands */
+	INFLIGHT_BYTES_MAX = 32 * 1024 * 1024,
+	/* Number of in-flight entries that keeps the disks busy. Further commands are batched into
+	 * one entry. */
+	GATHER_ENTRIES = 1,
+	/* Maximum batching delay, so that distant followers do not hold up the next entry. */
+	GATHER_MAX_US = 1000,
+	/* Suspend the batching delay after this many consecutive misses, which show that clients
+	 * submit without waiting for replies. */
+	GATHER_MISSES_MAX = 3,
+	GATHER_REST = 64,      /* Number of entries for which the batching delay stays suspended. */
 	GATHER_REST_SHARE =
-	    4, /* in vain: more than this part of an entry came while it committed */
-	WIRE_ENTRIES_MAX = 4096,     /* entries in one message: as many as can be in flight */
-	WIRE_BATCH_MAX = 256 * 1024, /* entry bytes in one message: some 80 ms of a slow link */
-	RUNS_AHEAD_MAX = 128 * 1024, /* normal bytes before a run: the link takes more by itself */
-	RUNS_POLL_MS = 5,            /* whether it did is looked at this often */
-	COMMIT_LINGER_MS = 2, /* a new commit index waits this long for an entry to carry it */
-	WIRE_ENTRY_MAX = 1024 * 1024, /* one entry; BATCH_MAX with room for later releases */
+	    4, /* A delayed entry counts as a miss if more than 1/N of its command count arrived while it was committing. */
+	WIRE_ENTRIES_MAX = 4096,     /* entries per message; matches the in-flight limit */
+	WIRE_BATCH_MAX = 256 * 1024, /* entry bytes per message; about 80 ms on a slow link */
+	/* Pause sending entries while a link has more than this many normal-priority bytes
+	 * queued. */
+	RUNS_AHEAD_MAX = 128 * 1024,
+	RUNS_POLL_MS = 5,            /* interval for polling the backlog of a full link */
+	/* How long a new commit index waits to be piggybacked on an entry. */
+	COMMIT_LINGER_MS = 2,
+	/* Maximum bytes in one entry: BATCH_MAX plus headroom for future releases. */
+	WIRE_ENTRY_MAX = 1024 * 1024,
 	WIRE_MESSAGE_MAX =
-	    WIRE_ENTRY_MAX + WIRE_BATCH_MAX + 64 * 1024, /* entries and their frame */
-	WIRE_KEEP_MAX = 4 * 1024 * 1024, /* a send buffer larger than this is given back */
-	CAPACITY_MIN_KIB = 4 * 1024,     /* disk space in reserve below which writes are refused */
-	SNAPSHOT_RESEND_MS = 10 * 1000,  /* how long a snapshot on its way is not sent again */
-	BLOCK_MAX = 256 * 1024, /* of a chunk, in one message: never holds up others long */
-	CHUNK_BYTES_MAX = 512 * 1024 * 1024, /* one chunk: a bucket with all of the state in it */
-	SNAPSHOTTER_STORES_MAX = 2, /* chunks on their way to the disk while a snapshot is taken */
-	SNAPSHOTTER_BYTES_A_MS = 48 * 1024, /* of chunks, unless there is a hurry: the log shares
-	                                   disk and processor with them, and must not wait */
-	SNAPSHOTTER_FILE_BYTES = 64 * 1024, /* what making a file durable costs, counted as bytes */
-	SNAPSHOTTER_LAG_MS = 2,             /* pauses that were too long are made up for, so far */
-	SNAPSHOTTER_KEPT_SHARE = 8,         /* of the state: more must not be kept as it was */
-	SNAPSHOTTER_STEP_BYTES = 128 * 1024, /* encoded in one go, and the chunk that exceeds it, of
-	                                    a long one IMAGE_STEP_BYTES */
-	SNAPSHOTTER_RETRY_MS = 500,          /* a full disk is asked again this often */
-	SNAPSHOTTER_FETCHED_MS = 5000, /* a member that asked this recently is still fetching */
-	SNAPSHOTTER_PATIENCE = 16,     /* thresholds of entries that a snapshot waits for reasons */
-	FETCH_PARTS = 8,               /* chunks that are fetched at a time */
-	FETCH_RETRY_MS = 1000, /* an unanswered want is sent again when nothing else came either */
-	FETCH_RETRY_MAX_MS = 16 * 1000, /* where that proved too soon: a block at 128 kbit/s */
-	FETCH_HAND_IN_MS = 10,          /* a fetched state waits until our own snapshot is taken */
+	    WIRE_ENTRY_MAX + WIRE_BATCH_MAX + 64 * 1024, /* Maximum bytes in one message, including framing. */
+	WIRE_KEEP_MAX = 4 * 1024 * 1024, /* a larger send buffer is freed after use */
+	/* Writes are rejected when reserved disk space falls below this. */
+	CAPACITY_MIN_KIB = 4 * 1024,
+	/* Minimum interval between sends of the same snapshot to a peer. */
+	SNAPSHOT_RESEND_MS = 10 * 1000,
+	/* Maximum chunk bytes per message, to limit head-of-line blocking. */
+	BLOCK_MAX = 256 * 1024,
+	/* Maximum chunk size; allows for the entire state being in one bucket. */
+	CHUNK_BYTES_MAX = 512 * 1024 * 1024,
+	SNAPSHOTTER_STORES_MAX = 2, /* concurrent chunk writes while taking a snapshot */
+	/* Write rate limit for non-urgent snapshots, which share disk and CPU with the Raft log and
+	 * must not delay it. */
+	SNAPSHOTTER_BYTES_A_MS = 48 * 1024,
+	/* Bytes charged against the snapshot rate limit for syncing one file. */
+	SNAPSHOTTER_FILE_BYTES = 64 * 1024,
+	/* Maximum scheduling delay that the snapshot rate limiter compensates for. */
+	SNAPSHOTTER_LAG_MS = 2,
+	/* Stop throttling a snapshot when its copy-on-write data exceeds 1/N of the store size. */
+	SNAPSHOTTER_KEPT_SHARE = 8,
+	/* Encoding budget per step. The last chunk may overrun it; large chunks are encoded
+	 * IMAGE_STEP_BYTES at a time. */
+	SNAPSHOTTER_STEP_BYTES = 128 * 1024,
+	SNAPSHOTTER_RETRY_MS = 500,          /* retry interval when the disk is full */
+	/* A peer that requested a chunk this recently is assumed to be still fetching. */
+	SNAPSHOTTER_FETCHED_MS = 5000,
+	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries. */
+	SNAPSHOTTER_PATIENCE = 16,
+	FETCH_PARTS = 8,               /* chunks fetched concurrently */
+	/* Initial time without progress after which a block request is resent. */
+	FETCH_RETRY_MS = 1000,
+	/* Backoff limit for block requests: the transfer time of one block at 128 kbit/s. */
+	FETCH_RETRY_MAX_MS = 16 * 1000,
+	/* Poll interval while a fetched snapshot waits for a local snapshot to finish. */
+	FETCH_HAND_IN_MS = 10,
 	FETCH_GIVE_UP_MS =
-	    60 * 1000,        /* without any progress: the leader will send a new manifest */
-	SERVE_READS_MAX = 32, /* blocks being read for members; further wants are dropped */
-	SUCCESSION_SHARE = 8, /* of the election timeout: the next voter's time to be elected */
-	PRE_VOTE_RETRY_MIN_MS = 20, /* pre-votes cost nothing durable: ask again soon */
-	ELECTION_MIN_MS = 20,       /* below this, scheduling noise looks like a dead leader */
-	DISK_TICK_MS = 3600 * 1000, /* the disk backend's own timer does nothing for us */
+	    60 * 1000,        /* Abort a fetch after this long without progress. The leader will send a new manifest. */
+	/* Maximum concurrent block reads for peers; further requests are dropped. */
+	SERVE_READS_MAX = 32,
+	/* After the leader dies, voters start elections 1/N of the election timeout apart. */
+	SUCCESSION_SHARE = 8,
+	PRE_VOTE_RETRY_MIN_MS = 20, /* pre-votes write nothing to disk, so retry quickly */
+	/* Minimum election timeout; below it, scheduling jitter looks like leader failure. */
+	ELECTION_MIN_MS = 20,
+	DISK_TICK_MS = 3600 * 1000, /* the disk backend's tick is unused, so make it rare */
 };
 
-/* A term or an index beyond these is a lie: at a million a second it takes centuries. Room is
- * left for sums. */
+/* Upper bounds for a valid Raft term and log index. They are unreachable in practice and leave
+ * headroom so that additions cannot overflow. */
 #define TERM_MAX  (UINT64_C(1) << 48)
 #define INDEX_MAX (UINT64_C(1) << 56)
 

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 enum {
-	NAME_BYTES = 80,           /* libraft's names are shorter */
-	PATH_BYTES = 1024,         /* a directory and a name; storage_open() checks */
-	FILE_BYTES_MAX = 16 << 20, /* twice a segment; snapshots are not read here */
+	NAME_BYTES = 80,           /* longer than any libraft file name */
+	PATH_BYTES = 1024,         /* directory plus file name; enforced by storage_open() */
+	FILE_BYTES_MAX = 16 << 20, /* twice the segment size; snapshot data is not read */
 	FILES_MAX = 1 << 20,       /* segments and snapshots in one directory */
 };
 
@@ -23,10 +23,10 @@ enum kind { KIND_OTHER, KIND_OPEN, KIND_CLOSED, KIND_SNAPSHOT, KIND_META };
 
 struct file {
 	enum kind kind;
-	unsigned long long a; /* counter; first index; term */
-	unsigned long long b; /* last index; index of a snapshot */
-	size_t cut_to;        /* open: where the torn end starts; SIZE_MAX: nowhere */
-	bool remove;          /* closed: what an interrupted truncation left */
+	unsigned long long a; /* open segment: counter; closed: first index; snapshot: term */
+	unsigned long long b; /* last index of a closed segment or snapshot */
+	size_t cut_to;        /* offset of an open segment's torn tail, or SIZE_MAX */
+	bool remove;          /* closed segment left by an interrupted truncation */
 	char name[NAME_BYTES];
 };
 
@@ -51,7 +51,7 @@ static enum status refuse(const struct audit *a, enum status st, const char *fmt
 	return st;
 }
 
-/* prefix, n numbers with '-' between them, suffix, and nothing else. */
+/* Match name against prefix, n dash-separated numbers and suffix. Store the numbers in ret. */
 static bool parse(const char *name, const char *prefix, unsigned n, const char *suffix,
                   unsigned long long ret[3])
 {
@@ -94,7 +94,7 @@ static enum status add(struct audit *a, const char *name)
 	struct file *grown;
 
 	if (strlen(name) >= NAME_BYTES)
-		return ST_OK; /* not libraft's */
+		return ST_OK; /* not a libraft file */
 	if (a->n == a->cap) {
 		if (a->cap >= FILES_MAX)
 			return ST_LIMIT;
@@ -149,7 +149,7 @@ static void path_of(const struct audit *a, const char *name, char ret[PATH_BYTES
 	(void)snprintf(ret, PATH_BYTES, "%s/%s", a->dir, name);
 }
 
-/* The whole file, to be freed by the caller. */
+/* Read an entire file. The caller frees *ret. */
 static enum status read_file(const struct audit *a, const char *name, uint8_t **ret,
                              size_t *ret_len)
 {
@@ -239,7 +239,7 @@ static enum status check_meta(const struct audit *a, const struct file *f)
 	return ST_OK;
 }
 
-/* The place of a snapshot's description among the files, or n. */
+/* Return the index of the snapshot's .meta file in a->files, or a->n if it is missing. */
 static size_t meta_of(const struct audit *a, const struct file *snapshot)
 {
 	const size_t len = strlen(snapshot->name);
@@ -263,7 +263,8 @@ static enum status check_snapshot(const struct audit *a, size_t at)
 	struct stat info;
 
 	if (meta == a->n) {
-		/* An old one is removed description first; the newest one never. */
+		/* libraft deletes an old snapshot's metadata first, but never deletes the newest
+		 * snapshot. */
 		if (at + 1 < a->n && a->files[at + 1].kind == KIND_SNAPSHOT)
 			return ST_OK;
 		return refuse(a, ST_CORRUPT, "%s: its description, %s.meta, is missing", f->name,
@@ -275,8 +276,9 @@ static enum status check_snapshot(const struct audit *a, size_t at)
 	return check_meta(a, &a->files[meta]);
 }
 
-/* libraft copies what it keeps of a segment to a new one, then removes the old one. Both are
- * there after a crash in between, and it refuses that: take the shorter one back. */
+/* libraft truncates a segment by copying the retained entries to a new file and deleting the old
+ * one. A crash in between leaves both, which libraft cannot load. Mark the shorter one for
+ * removal. */
 static void find_half_truncation(const struct audit *a)
 {
 	size_t i;
@@ -316,7 +318,7 @@ static bool cut(const char *path, size_t size)
 	return ok;
 }
 
-/* Everything makes sense: put right what crashes left. */
+/* Truncate torn tails and remove leftover segments. Called only after all checks pass. */
 static enum status repair(const struct audit *a)
 {
 	char path[PATH_BYTES];

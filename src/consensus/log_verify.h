@@ -1,11 +1,12 @@
-/* A look at the log's directory before libraft loads it.
+/* Verification of the Raft log directory before libraft loads it.
  *
- * libraft takes any damage in an open segment for the torn end of the last write, and drops what
- * follows; it falls back to an older snapshot when the newest one's description is damaged. Both
- * would bring a voter back without entries that it acknowledged. Each write holds one batch and
- * starts when the one before is durable (log_writer.h), so: an intact batch behind damage proves
- * that what was damaged had been acknowledged. Damage with nothing behind it is a torn end
- * and is cut off. Nothing is changed when the answer is ST_CORRUPT. */
+ * libraft treats any corruption in an open segment as a torn final write and discards what follows.
+ * It also falls back to an older snapshot if the newest one's metadata is corrupt. Either could
+ * restart a voter without entries that it has acknowledged.
+ *
+ * Each write holds one batch and starts only after the previous one is durable (log_writer.h). An
+ * intact batch after a corrupt one therefore proves that the corrupt one was acknowledged.
+ * Corruption with no intact batch after it is a torn write and is truncated. */
 #ifndef CONSENSUS_LOG_VERIFY_H
 #define CONSENSUS_LOG_VERIFY_H
 
@@ -14,7 +15,9 @@
 #include "base/status.h"
 #include "consensus/disk_format.h"
 
-/* ST_CORRUPT and others: why names file, offset and rule. */
+/* Check the open segments and snapshot metadata in dir, then repair torn writes and interrupted
+ * truncations. Returns ST_CORRUPT, without modifying any file, if acknowledged data is damaged. On
+ * any error, errmsg receives the cause, with the file and offset where known. */
 CHECKED enum status audit_log(const struct crc *c, const char *dir, char *why, size_t why_size);
 
 #endif

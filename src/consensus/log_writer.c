@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One write: more than a sync's time is worth, less than half a segment. */
+/* Maximum size of a merged write: enough to amortize the sync, but under half a segment. */
 enum { WRITE_BYTES_MAX = 2 * 1024 * 1024 };
 
 enum step_type { STEP_APPEND, STEP_CUT, STEP_SNAPSHOT };
 
-/* Something that libraft asked for. What it points to is libraft's, valid until its callback. */
+/* A queued disk operation. libraft owns the referenced data, which is valid until the callback. */
 struct log_step {
 	struct queue link;
 	enum step_type type;
@@ -19,10 +19,10 @@ struct log_step {
 			struct raft_io_append *asked;
 			const struct raft_entry *entries;
 			unsigned n;
-			size_t size; /* bytes of the entries */
+			size_t size; /* total bytes in entries */
 			raft_io_append_cb cb;
 		} append;
-		raft_index cut; /* this entry and all behind it go */
+		raft_index cut; /* first index to delete */
 		struct {
 			struct raft_io_snapshot_put *asked;
 			const struct raft_snapshot *snapshot;
@@ -34,9 +34,9 @@ struct log_step {
 
 /* Appends that are written as one batch. */
 struct log_write {
-	struct raft_io_append request; /* the backend's */
+	struct raft_io_append request; /* passed to the backend */
 	struct log_writer *w;
-	struct queue members; /* struct log_step */
+	struct queue members; /* struct log_op */
 	struct raft_entry entries[];
 };
 
@@ -58,7 +58,7 @@ bool log_writer_is_broken(struct log_writer *w)
 	return true;
 }
 
-/* Tell all of them; they are free to ask again. */
+/* Invoke the callback of each operation and free it. Callbacks may queue new operations. */
 static void answer(struct queue *steps, int status)
 {
 	struct queue *front;
@@ -75,7 +75,7 @@ static void answer(struct queue *steps, int status)
 	}
 }
 
-/* Nobody is told: whoever asked has been told already. */
+/* Free operations without invoking their callbacks; libraft has already been notified. */
 static void forget(struct queue *steps)
 {
 	struct queue *front;
@@ -86,7 +86,7 @@ static void forget(struct queue *steps)
 	}
 }
 
-/* How many of the appends that wait make the next write, and their entries. */
+/* Return how many queued appends fit in the next write, and their entry count in *ret_entries. */
 static unsigned choose(const struct log_writer *w, unsigned *ret_entries)
 {
 	struct queue *pos;
@@ -110,7 +110,8 @@ static unsigned choose(const struct log_writer *w, unsigned *ret_entries)
 
 static void write_done(struct raft_io_append *request, int status);
 
-/* The backend refused them at once. It may still answer when it closes: to nobody. */
+/* Requeue the appends of a write that the backend rejected synchronously. The backend may still
+ * complete the write on close, by which time it is empty. */
 static void take_back(struct log_writer *w, struct log_write *write)
 {
 	while (!queue_empty(&write->members)) {
@@ -121,7 +122,7 @@ static void take_back(struct log_writer *w, struct log_write *write)
 	}
 }
 
-/* Write the oldest appends that wait. */
+/* Merge the oldest queued appends and start writing them. */
 static int write_next(struct log_writer *w)
 {
 	struct log_write *write;
@@ -154,7 +155,7 @@ static int write_next(struct log_writer *w)
 	return rv;
 }
 
-/* Anything but an append: the backend is told, and orders what follows behind it. */
+/* Submit a truncation or snapshot. The backend itself orders later operations after it. */
 static int pass_on(struct log_writer *w, struct log_step *s)
 {
 	int rv;
@@ -171,7 +172,8 @@ static int pass_on(struct log_writer *w, struct log_step *s)
 	return 0;
 }
 
-/* Hand over what waits, up to the next write. A failure is for all that still waits. */
+/* Submit queued operations until a write is in flight. An error applies to all that remain
+ * queued. */
 static int advance(struct log_writer *w)
 {
 	struct queue *front;
@@ -208,7 +210,7 @@ static void write_done(struct raft_io_append *request, int status)
 	w->write = NULL;
 	if (status == 0 && w->write_cb != NULL)
 		w->write_cb(w->arg, true);
-	/* First to the disk with what waits: telling takes time. */
+	/* Start the next write first, because the callbacks take time. */
 	if (status == 0)
 		rv = advance(w);
 	answer(&write->members, status);
@@ -217,7 +219,7 @@ static void write_done(struct raft_io_append *request, int status)
 		answer(&w->waiting, rv);
 }
 
-/* --- What libraft calls -------------------------------------------------------------- */
+/* --- raft_io methods ------------------------------------------------------------------------- */
 
 static int ask(struct log_writer *w, const struct log_step *step)
 {
@@ -251,7 +253,7 @@ static int append(struct raft_io *io, struct raft_io_append *request,
 	return rv;
 }
 
-/* libraft asks before each append, mostly when there is nothing to cut off. */
+/* libraft calls this before every append, usually with nothing to truncate. */
 static int cut_log(struct raft_io *io, raft_index index)
 {
 	const struct log_step step = {.type = STEP_CUT, .u.cut = index};
@@ -270,7 +272,7 @@ static int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_sn
 	                              .u.put = {request, snapshot, trailing, cb}};
 	struct log_writer *w = of(io);
 
-	/* The leader's, which takes the whole log's place. */
+	/* A snapshot installed from the leader replaces the entire log. */
 	if (trailing == 0)
 		w->next = snapshot->index + 1;
 	return ask(w, &step);

@@ -1,17 +1,15 @@
-/* One write at a time: what stands between libraft and its disk backend.
+/* Serializes writes between libraft and its disk backend.
  *
- * The rule that all repair after a loss of power rests on (log_verify.h):
+ * Recovery from power loss (log_verify.h) relies on this invariant: each write holds one batch
+ * under one checksum and starts only after the previous write is durable. Any block of the final
+ * write may be lost, but an intact batch can never follow a torn one.
  *
- *   A write holds one batch, under one checksum, and starts when the one before is durable.
+ * The backend does not guarantee this, because it combines all pending appends into one write with
+ * several batches. It is therefore given one append at a time. Other operations are queued here in
+ * order, and consecutive appends are merged into one batch (group commit).
  *
- * Of the last write any block may be missing, so its batch is whole or damaged, and nothing can
- * follow damage but damage. The backend does not keep that rule: all appends that it knows of when
- * it starts a write become batches of that write. So it never knows of more than one. Everything
- * else waits here, in the order in which libraft asked for it; appends that wait are written
- * together, as one batch (group commit).
- *
- * The same keeps turns of the loop short when a full disk gets space again: the backend copies all
- * that it gathered anew for each append that it adds. */
+ * This also keeps event loop iterations short when a full disk recovers: the backend copies its
+ * whole buffer again for every append that it adds. */
 #ifndef CONSENSUS_LOG_WRITER_H
 #define CONSENSUS_LOG_WRITER_H
 
@@ -24,29 +22,34 @@
 
 struct log_write;
 
+/* Wrapper around libraft's disk backend that queues operations and keeps at most one log write in
+ * flight. */
 struct log_writer {
-	struct raft_io io;       /* the backend's, with some of its functions replaced by ours */
-	struct raft_io backend;  /* those functions; they want &io */
-	struct queue waiting;    /* struct log_step: asked for, and not yet handed to the backend */
-	struct log_write *write; /* what the backend is writing; owned; NULL: nothing */
-	raft_index next;         /* of the next append, when all that waits is done */
-	bool hold;               /* appends wait for log_writer_submit() */
-	atomic_bool failed; /* a file operation failed, in any thread: nothing more is written */
-	/* A write begins, or is durable; may be NULL. */
+	struct raft_io io;       /* the backend's interface, with some methods overridden */
+	struct raft_io backend;  /* the original methods; call them with &io */
+	struct queue waiting;    /* struct log_op, not yet submitted to the backend */
+	struct log_write *write; /* write in flight, or NULL; owned */
+	raft_index next;         /* index of the next entry once the queue has drained */
+	bool hold;               /* defer writes until log_writer_submit() */
+	atomic_bool failed; /* set by any thread on an I/O error; stops all writes */
+	/* Optional callback, invoked when a write starts (durable is false) and when it becomes
+	 * durable. */
 	void (*write_cb)(void *arg, bool durable);
 	void *arg;
 };
 
-/* Put our functions into w->io, which a backend has filled in. */
+/* Initialize the writer and override the log methods of w->io, which the disk backend must already
+ * have filled in. */
 void log_writer_init(struct log_writer *w);
 
-/* Hand what waits to the backend, unless it is writing. */
+/* Submit queued operations to the disk backend, unless a write is in flight. Errors are reported
+ * through the operations' callbacks. */
 void log_writer_submit(struct log_writer *w);
 
-/* True, with io.errmsg, after a failure. */
+/* Return true, and set w->io.errmsg, if an earlier file operation failed. */
 bool log_writer_is_broken(struct log_writer *w);
 
-/* After the backend is closed. */
+/* Free all remaining operations without invoking their callbacks. Close the disk backend first. */
 void log_writer_close(struct log_writer *w);
 
 #endif

@@ -9,16 +9,16 @@
 #include "os/atomic_file.h"
 
 enum {
-	SLOTS = 2,         /* libraft writes metadata1 and metadata2 in turn */
-	PATH_BYTES = 1024, /* a directory and a short name; storage_open() checks */
+	SLOTS = 2,         /* libraft alternates between metadata1 and metadata2 */
+	PATH_BYTES = 1024, /* directory plus file name; enforced by storage_open() */
 };
 
 #define SEAL_MAGIC UINT64_C(0x314c414553524c45) /* "ELRSEAL1" */
 
-/* One of the two pairs of files as found. */
+/* A metadata file and its checksum file, as read from disk. */
 struct slot {
-	enum status metadata_st; /* ST_OK, ST_NOT_FOUND: absent or short, ST_CORRUPT */
-	enum status seal_st;     /* the same */
+	enum status metadata_st; /* ST_OK, ST_NOT_FOUND (missing or short) or ST_CORRUPT */
+	enum status seal_st;     /* same values as metadata_st */
 	struct metadata metadata;
 	struct seal seal;
 };
@@ -58,7 +58,7 @@ static void path_of(const char *dir, unsigned slot, const char *suffix, char ret
 	(void)snprintf(ret, PATH_BYTES, "%s/metadata%u%s", dir, slot + 1, suffix);
 }
 
-/* Read a small file; an absent one is empty. */
+/* Read up to cap bytes of a file. A missing file is treated as empty. */
 static enum status read_small(const char *path, uint8_t *ret, size_t cap, size_t *ret_len)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -108,7 +108,7 @@ static enum status corrupt(unsigned slot, const char *suffix, const char *what,
 	return ST_CORRUPT;
 }
 
-/* The slot of the newest seal that vouches for something, or -1. */
+/* Return the slot of the newest valid checksum record that is not a placeholder, or -1. */
 static int newest_seal(const struct slot slots[SLOTS])
 {
 	int newest = -1;
@@ -123,8 +123,8 @@ static int newest_seal(const struct slot slots[SLOTS])
 	return newest;
 }
 
-/* No seals: a new directory, one of a release before there were any, or one in which the first
- * ones were being written. What libraft would load counts. */
+/* Accept the metadata that libraft would load. Used if the directory is new, predates checksum
+ * files, or their creation was interrupted. */
 static enum status check_unsealed(const struct slot slots[SLOTS], struct metadata *ret,
                                   char why[SEAL_WHY_MAX])
 {
@@ -141,7 +141,8 @@ static enum status check_unsealed(const struct slot slots[SLOTS], struct metadat
 	return ST_OK;
 }
 
-/* `newest` has the newest seal. *undo: the other slot holds a step that was never sealed. */
+/* Verify both slots, given the one with the newest checksum record. Sets *undo if the other holds
+ * an update whose checksum was never written. */
 static enum status check_sealed(const struct slot slots[SLOTS], unsigned newest, bool *undo,
                                 char why[SEAL_WHY_MAX])
 {

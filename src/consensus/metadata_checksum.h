@@ -1,12 +1,15 @@
-/* Checksummed copies of libraft's metadata files: a flipped bit must not give a vote twice.
+/* Checksummed copies of libraft's metadata files, so that a bit flip cannot make a node vote twice
+ * in one term.
  *
- * Beside metadataN lies metadataN.seal with the same version, term and vote. The order is always:
- * metadata, sync, seal, sync, and only then is a vote or term told to anybody. So after any crash
- * the newest seal is either that of the newest metadata, or exactly one step behind it; a step
- * that was never sealed was never told, and is taken back. A seal lies within one sector and is
- * never cut short: both files exist before the first one counts.
+ * Each metadataN has a checksum file, metadataN.seal, with the same version, term and vote. An
+ * update writes and syncs the metadata, then the checksum file, and only then is the term or vote
+ * sent to peers. After a crash, the newest checksum file therefore matches the newest metadata or
+ * is exactly one version behind. In the latter case no peer saw the update, and it is rolled back.
+ * A checksum file fits in one sector and is never truncated, and both files exist before the first
+ * takes effect.
  *
- * What it does not do: find an old copy of the whole directory. Boot counters do (cluster/). */
+ * Restoring an old copy of the whole directory is detected by boot counters (cluster/), not
+ * here. */
 #ifndef CONSENSUS_METADATA_CHECKSUM_H
 #define CONSENSUS_METADATA_CHECKSUM_H
 
@@ -19,27 +22,34 @@
 
 enum {
 	SEAL_BYTES = 48,    /* magic, version, term, vote, kind, checksum */
-	SEAL_WHY_MAX = 240, /* libraft's error messages are no longer */
+	SEAL_WHY_MAX = 240, /* size of libraft's longest error message */
 };
 
+/* Contents of a metadataN.seal file: a CRC-protected copy of the Raft term and vote. */
 struct seal {
-	struct metadata of; /* what it vouches for */
-	bool filler;        /* vouches for nothing: written so that both files exist */
+	struct metadata of; /* expected contents of metadataN */
+	bool filler;        /* protects nothing; written only so that both files exist */
 };
 
+/* Serialize a checksum record into its on-disk format, including the magic number and CRC. */
 void seal_encode(const struct crc *c, const struct seal *seal, uint8_t ret[SEAL_BYTES]);
 
-/* ST_NOT_FOUND: short or empty, as an interrupted first write leaves it. */
+/* Parse the contents of a metadataN.seal file. Returns ST_NOT_FOUND if it is empty or short, as
+ * after an interrupted first write, or ST_CORRUPT if it is invalid. */
 CHECKED enum status seal_decode(const struct crc *c, const uint8_t *bytes, size_t len,
                                 struct seal *ret);
 
-/* Compare metadata files and seals before libraft reads them, and take an unsealed step back.
- * ret: what libraft will load; version 0 for a new directory. *sealed: false when the first
- * seals have yet to be written. ST_CORRUPT: why names the file; nothing was changed. */
+/* Verify the Raft metadata files in dir against their checksum files, and roll back an update whose
+ * checksum was never written. Call before libraft reads the directory.
+ *
+ * *ret receives the metadata that libraft will load (version 0 for a new directory). *has_checksums
+ * is false if the checksum files have yet to be written. Returns ST_IO or ST_CORRUPT with the file
+ * name in errmsg; on ST_CORRUPT nothing is modified. */
 CHECKED enum status seal_check(const struct crc *c, const char *dir, struct metadata *ret,
                                bool *sealed, char why[SEAL_WHY_MAX]);
 
-/* Seal what libraft has just stored. first: no seals exist yet. */
+/* Write and sync the checksum file for metadata that libraft has just stored. Set first if no
+ * checksum files exist yet, to create both. On failure, errmsg receives the cause. */
 CHECKED enum status seal_store(const struct crc *c, const char *dir, const struct metadata *of,
                                bool first, char why[SEAL_WHY_MAX]);
 

@@ -1,12 +1,12 @@
-/* Messages of libraft on their way out: the rules of departure, and the wire's classes.
+/* Outgoing Raft messages: assigns traffic classes and applies these rules.
  *
- *  - while votes are muted no vote is asked for (and none was given);
- *  - a refused pre-vote tells this node's own term: libraft echoes the asker's, so that a
- *    candidate with a better log but an older term would ask in vain for ever;
- *  - before TimeoutNow leaves, every member is told whom the leadership goes to;
- *  - a snapshot that is on its way is not sent once more at every heartbeat;
- *  - an answer to a leader of an older term acknowledges nothing;
- *  - entries and empty messages beside them have rules of their own: send_window.c. */
+ * - No RequestVote is sent (and no vote was granted) while voting is suspended.
+ * - A pre-vote rejection carries this node's term. libraft echoes the candidate's term, so a
+ *   candidate with a better log but an older term would retry forever.
+ * - The target of a leadership transfer is announced to all members before TimeoutNow.
+ * - A snapshot in flight is not resent on every heartbeat.
+ * - A reply to a leader with a stale term acknowledges no entries.
+ * - AppendEntries, including heartbeats, goes through send_window.c. */
 #include <assert.h>
 #include <string.h>
 
@@ -18,9 +18,9 @@ static const enum traffic classes[] = {
     [RAFT_TIMEOUT_NOW] = TRAFFIC_URGENT,           [RAFT_APPEND_ENTRIES] = TRAFFIC_NORMAL,
 };
 
-/* The configuration knows the name; a member that is not in it (yet) answers by the address
- * that the question came with. libraft's pointer may be stale for snapshots, which are read
- * from disk first. */
+/* Look up the recipient's node name in the Raft configuration, falling back to the address that its
+ * request came from. There is no fallback for snapshots: they are read from disk first, so
+ * libraft's address pointer may be stale. */
 static bool destination(const struct consensus *c, const struct raft_message *m,
                         char name[NODE_NAME_MAX])
 {
@@ -55,7 +55,8 @@ static void send_message(struct consensus *c, const struct raft_message *m, cons
 	send_to_member(c, m->server_id, name, classes[m->type]);
 }
 
-/* True: the order is kept; libraft gets its entries back later. */
+/* Send or queue an AppendEntries message. Returns true if the send window took over the request and
+ * is responsible for invoking cb. */
 static bool send_entries(struct consensus *c, struct raft_io_send *order, struct raft_message *m,
                          raft_io_send_cb cb)
 {
@@ -108,9 +109,9 @@ static void send_hand_over(struct consensus *c, raft_id candidate)
 	}
 }
 
-/* To a leader of an older term libraft tells its own term, and as the last index that it has
- * stored whatever lies on its stack. Should that leader win this very term, it would count
- * entries as stored here that never were. The term is all that there is to say. */
+/* When libraft replies to a leader with a stale term, it sends the current term but leaves
+ * last_log_index uninitialized. If that leader then won the current term, it would count entries as
+ * replicated that never were. Report only the term. */
 static void late_answer(struct raft_append_entries_result *m)
 {
 	m->rejected = 0;
@@ -125,7 +126,7 @@ static void send_one(struct consensus *c, struct raft_message *m)
 		return;
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES:
-		assert(0); /* send_entries() */
+		assert(0); /* handled by send_entries() */
 		return;
 	case RAFT_INSTALL_SNAPSHOT:
 		send_snapshot(c, m, name);
@@ -164,7 +165,7 @@ int shim_send(struct raft_io *io, struct raft_io_send *request, const struct raf
 		send_one(c, &copy);
 	else if (send_entries(c, request, &copy, cb))
 		return 0;
-	/* The bytes were copied: libraft may have its own back. */
+	/* The message was copied, so libraft can release its buffers. */
 	cb(request, 0);
 	return 0;
 }

@@ -1,9 +1,10 @@
-/* The raft_io that libraft sees: passes disk work on, keeps the network and the clock here.
+/* The raft_io implementation given to libraft. It forwards storage operations to the disk backend
+ * and provides networking and time itself.
  *
- * libraft aborts the process when an I/O function fails, and its disk backend retries some
- * failed writes for ever. Here a failure is told to the owner instead (ops.fatal), and what
- * libraft asked for is simply never answered: a node that cannot trust its disk says nothing
- * more. The requests are cancelled when the owner closes, so that memory is accounted for. */
+ * libraft aborts the process when an I/O function fails, and its disk backend retries some failed
+ * writes forever. This layer reports failures through the fatal-error callback instead and leaves
+ * the request pending, so a node that cannot trust its disk sends nothing further. Pending requests
+ * are canceled on close to release their memory. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,16 +13,16 @@
 
 #include "consensus/internal.h"
 
-/* An append on its way to the disk. */
+/* A log append forwarded to the disk backend. */
 struct shim_append {
-	struct raft_io_append request; /* the disk's */
-	struct raft_io_append *asked;  /* libraft's */
+	struct raft_io_append request; /* passed to the disk backend */
+	struct raft_io_append *asked;  /* libraft's original request */
 	raft_io_append_cb cb;
 	struct consensus *c;
-	struct queue link; /* in c->stuck after a failure */
+	struct queue link; /* queued after a failure, to be canceled on close */
 };
 
-/* A snapshot on its way to or from the disk. */
+/* A snapshot write forwarded to the disk backend. */
 struct shim_put {
 	struct raft_io_snapshot_put request;
 	struct raft_io_snapshot_put *asked;
@@ -29,6 +30,7 @@ struct shim_put {
 	struct consensus *c;
 };
 
+/* A snapshot read forwarded to the disk backend. */
 struct shim_get {
 	struct raft_io_snapshot_get request;
 	struct raft_io_snapshot_get *asked;
@@ -41,7 +43,7 @@ static struct consensus *of_io(struct raft_io *io)
 	return CONTAINER_OF(io, struct consensus, io);
 }
 
-/* The disk's data pointer is libraft's struct raft, as its libuv backend expects. */
+/* disk->data points to the struct raft, as libraft's libuv backend expects. */
 static struct consensus *of_disk(struct raft_io *disk)
 {
 	return CONTAINER_OF(disk->data, struct consensus, raft);
@@ -122,7 +124,7 @@ static bool is_alone(const struct raft_configuration *conf, raft_id id)
 	return self != NULL && self->role == RAFT_VOTER && voters_of(conf) == 1;
 }
 
-/* True when the newest configuration in what was loaded has one voter: this node. */
+/* Return true if this node is the only voter in the newest loaded configuration. */
 static bool loaded_alone(const struct consensus *c, const struct loaded *l)
 {
 	struct raft_configuration conf;
@@ -142,9 +144,9 @@ static bool loaded_alone(const struct consensus *c, const struct loaded *l)
 	return alone;
 }
 
-/* libraft lets an only voter lead at once, in the term in which it led before. What that
- * leadership had sent to learners and lost before its own disk had it would be contradicted by
- * other entries of the same index and term: so a new leadership gets a new term. */
+/* libraft makes a sole voter leader immediately, in its previous term. Entries that it sent to
+ * learners but did not persist could then conflict with new entries of the same index and term.
+ * Start a new term to prevent that. */
 static int renew_term(struct consensus *c, const struct loaded *l, raft_term *term, raft_id *vote)
 {
 	int rv;
@@ -192,8 +194,8 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	rv = renew_term(c, &loaded, term, vote);
 	if (rv != 0)
 		goto err_loaded;
-	/* Both metadata files exist from now on: a disk that fills up cannot keep this node
-	 * from recording a vote later. The vote itself does not change. */
+	/* Store the unchanged vote twice to create both metadata files, so that a full disk cannot
+	 * prevent recording a vote later. */
 	for (i = 0; i < 2; i++) {
 		rv = c->disk->set_vote(c->disk, *vote);
 		if (rv != 0)
@@ -214,7 +216,7 @@ err:
 
 static void disk_tick(struct raft_io *disk)
 {
-	(void)disk; /* consensus_tick() comes exactly when libraft wants it */
+	(void)disk; /* consensus_tick() drives libraft's timers instead */
 }
 
 static void disk_recv(struct raft_io *disk, struct raft_message *message)
@@ -281,8 +283,8 @@ static void append_done(struct raft_io_append *request, int status)
 	inside_leave(c);
 }
 
-/* libraft leaves the eight bytes of a barrier as it found them in memory: neither the disk nor
- * a peer shall see what was there before. */
+/* libraft leaves the 8-byte payload of a barrier entry uninitialized. Zero it so that old memory
+ * contents do not leak to disk or to peers. */
 static void clear_barriers(const struct raft_entry entries[], unsigned n)
 {
 	unsigned i;
@@ -326,8 +328,8 @@ static int shim_truncate(struct raft_io *io, raft_index index)
 	return c->disk->truncate(c->disk, index) == 0 ? 0 : failed(c, "cannot cut the log");
 }
 
-/* A snapshot that failed is never reported: libraft would abort. Its memory goes with the
- * process that has to stop. */
+/* A failed snapshot write is not reported to libraft, which would abort. The request is leaked,
+ * since the process must exit anyway. */
 static void put_done(struct raft_io_snapshot_put *request, int status)
 {
 	struct shim_put *p = CONTAINER_OF(request, struct shim_put, request);
@@ -374,7 +376,7 @@ static void get_done(struct raft_io_snapshot_get *request, struct raft_snapshot 
 	struct consensus *c = g->c;
 
 	if (status != 0) {
-		/* libraft would release a configuration that it never filled in. */
+		/* Skip the callback: libraft would free an uninitialized configuration. */
 		if (!c->closing)
 			failed(c, "cannot read a snapshot");
 		return;

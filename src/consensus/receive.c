@@ -1,5 +1,5 @@
-/* Messages of members on their way in: decoded, looked at, repaired where libraft would
- * misunderstand them, handed over. */
+/* Incoming Raft messages: decodes and validates them, works around cases that libraft mishandles,
+ * and delivers them to libraft. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +11,8 @@ static void hand_in(struct consensus *c, struct raft_message *m)
 	c->recv_cb(&c->io, m);
 }
 
-/* What a leader says, of our term or of an older one: see late_answer() in outbox.c. */
+/* Deliver a leader's message, noting whether its term is stale. See sanitize_stale_term_reply() in
+ * outbox.c. */
 static void hand_in_leaders(struct consensus *c, struct raft_message *m, raft_term term)
 {
 	c->late = term < c->raft.current_term;
@@ -19,8 +20,8 @@ static void hand_in_leaders(struct consensus *c, struct raft_message *m, raft_te
 	c->late = false;
 }
 
-/* libraft would take the commit index back when a message reaches less far than it does, and
- * abort. */
+/* If a message ends before the local commit index, libraft would move the commit index backward and
+ * abort. Clamp leader_commit to prevent that. */
 static void repair_commit(const struct consensus *c, struct raft_append_entries *m)
 {
 	if (m->leader_commit > c->raft.commit_index &&
@@ -28,8 +29,8 @@ static void repair_commit(const struct consensus *c, struct raft_append_entries 
 		m->leader_commit = c->raft.commit_index;
 }
 
-/* How many of the next entries go into one message for libraft: a change of configuration is
- * always the first, because libraft records it under the first one's index. */
+/* Count the entries to deliver to libraft in the next message. A configuration change must start a
+ * message, because libraft records it under the index of the first entry. */
 static unsigned run_of(struct wire_walk walk)
 {
 	struct wire_entry e;
@@ -47,11 +48,10 @@ static bool begins_with_change(struct wire_walk walk)
 	return wire_next(&walk, &e) && e.type == RAFT_CHANGE;
 }
 
-/* libraft remembers one change of configuration that is not known to be committed. The next one
- * takes its place, and when that is cut off again the first is forgotten with it: majorities
- * would be counted over the past. But a leader makes a change only when the one before is
- * committed. So if its log is ours up to the next change, the one before is committed, and
- * libraft hears so first. */
+/* libraft tracks only one uncommitted configuration change. A second one overwrites it, and if the
+ * second is truncated, both are lost and quorums use an outdated configuration. However, a leader
+ * proposes a change only after the previous one commits. If the logs match up to the new change,
+ * the previous one is committed, so tell libraft that first. */
 static void commit_last_change(struct consensus *c, const struct raft_message *next)
 {
 	raft_index change = c->raft.configuration_uncommitted_index;
@@ -110,10 +110,10 @@ static enum status hand_in_snapshot(struct consensus *c, const struct wire *w)
 	return st;
 }
 
-/* Whoever asks for our vote counts us as a voter, though our own log may not say so yet: the
- * entry that promotes us is perhaps what is to be committed with our vote (Raft thesis 4.2.2).
- * libraft would refuse by its own configuration, and where our vote is needed nobody would ever
- * lead again. */
+/* A candidate that requests our vote considers this node a voter, even if the local log does not
+ * yet: committing the promotion may depend on this vote (Raft thesis, 4.2.2). libraft would refuse
+ * based on its own configuration, which could leave the cluster leaderless forever. Act as a voter
+ * for this request. */
 static void hand_in_vote_request(struct consensus *c, struct raft_message *m)
 {
 	struct raft_configuration *conf = &c->raft.configuration;
@@ -159,7 +159,8 @@ static enum status dispatch(struct consensus *c, struct wire *w)
 	}
 }
 
-/* Only what a leader says in our term makes it our leader of that term. */
+/* Record the term in which the leader is known. Only a message from the leader in the current term
+ * establishes that. */
 static void note_leader(struct consensus *c, raft_id from, const struct wire *w)
 {
 	const struct raft *r = &c->raft;
@@ -198,7 +199,8 @@ void receive_install(struct consensus *c, raft_id from, const char *from_name, c
 		(void)receive_raft(c, from, from_name, &w);
 }
 
-/* A manifest is held back until the state is here; ST_NOT_FOUND: libraft shall see it now. */
+/* Defer an InstallSnapshot message until its chunks are fetched. Returns ST_NOT_FOUND if the
+ * message should be delivered to libraft immediately. */
 static enum status hold_back(struct consensus *c, raft_id from, const char *from_name,
                              const struct wire *w, struct cursor message)
 {

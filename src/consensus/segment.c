@@ -1,15 +1,14 @@
-/* Open segments of libraft's log, written before they are used.
+/* Zero-fills libraft's open log segments before they are used.
  *
- * libraft allocates a segment with posix_fallocate() in a worker thread, two ahead of the one that
- * it writes. A file system with a journal keeps allocated blocks as unwritten ones, and the first
- * write to each is a change of metadata: a synchronous write waits for a commit of the journal
- * besides its own data, and so do all others of that file system. So posix_fallocate() in this
- * program is ours: an open segment is filled with zeros, which is what its blocks read as anyhow.
+ * libraft preallocates segments with posix_fallocate() in a worker thread, two ahead of the current
+ * one. A journaling file system marks those blocks as unwritten, so the first write to each changes
+ * metadata. A synchronous write then also waits for a journal commit, as do all others on that file
+ * system. This file overrides posix_fallocate() to write zeros, which does not change the segment's
+ * contents.
  *
- * Nothing depends on it but speed. Allocation is the kernel's, with its errors; what goes wrong
- * while filling leaves a segment as libraft would have made it. Only a disk that turns out to be
- * full now is told as full, and a want of descriptors as that. Spec: libraft's raft/uv.h, "open
- * segments". */
+ * This is only an optimization. The kernel still allocates the space, and its errors are returned.
+ * A failure while filling leaves the segment as libraft would have created it; only a full disk and
+ * file descriptor exhaustion are reported. See "open segments" in libraft's raft/uv.h. */
 #include "consensus/segment.h"
 
 #include <errno.h>
@@ -24,9 +23,9 @@
 #include <unistd.h>
 
 enum {
-	BLOCK = 128 * 1024, /* one write: a disk does not keep the log's own writes waiting long */
-	ALIGN = 4096,       /* of direct writes */
-	NAP_MAX_NS = 2000000, /* so that a slow disk gets its segments, too */
+	BLOCK = 128 * 1024, /* small enough not to delay log writes for long */
+	ALIGN = 4096,       /* buffer alignment for O_DIRECT */
+	NAP_MAX_NS = 2000000, /* capped so that a slow disk still gets new segments */
 };
 
 static const char open_prefix[] = "open-";
@@ -63,8 +62,8 @@ static int64_t now_ns(void)
 	return (int64_t)at.tv_sec * 1000000000 + at.tv_nsec;
 }
 
-/* The log's writes share the disk with ours: leave it to them for twice as long. Not while the
- * process starts, in its first thread, when there are none. */
+/* Yield the disk to log writes for twice as long as the last write took. Skipped on the main
+ * thread, which allocates only at startup, before any log writes. */
 static void nap(int64_t since_ns)
 {
 	struct timespec pause = {0};
@@ -76,7 +75,8 @@ static void nap(int64_t since_ns)
 	(void)nanosleep(&pause, NULL);
 }
 
-/* The last write is a synchronous one: it commits what the others changed. */
+/* Write zeros from offset to end. The final write is synchronous and commits the metadata changes
+ * of the earlier ones. */
 static int fill_with(int fd, void *zeros, off_t at, off_t end)
 {
 	while (at < end) {
@@ -101,7 +101,7 @@ static int fill(int fd, off_t at, off_t end)
 	if (flags < 0 || posix_memalign(&zeros, ALIGN, BLOCK) != 0)
 		return 0;
 	memset(zeros, 0, BLOCK);
-	/* Past the cache: nobody is going to read this. Where that cannot be, through it. */
+	/* Bypass the page cache if possible, since the zeros are never read. */
 	(void)fcntl(fd, F_SETFL, flags | O_DIRECT);
 	rv = fill_with(fd, zeros, at, end);
 	(void)fcntl(fd, F_SETFL, flags);
@@ -109,8 +109,9 @@ static int fill(int fd, off_t at, off_t end)
 	return rv;
 }
 
-/* libraft syncs the directory next, for which it opens it. Should that fail it would leave the
- * segment behind, and find it in its way for ever; now it removes it, and tries again. */
+/* Check that a file descriptor is available; libraft needs one next to sync the directory. If that
+ * failed, it would leave the segment behind and every retry would collide with it. On an error
+ * here, it deletes the segment and retries. */
 static int need_descriptor(int fd)
 {
 	const int spare = fcntl(fd, F_DUPFD_CLOEXEC, 0);
@@ -133,7 +134,6 @@ int segment_allocate(int fd, off_t at, off_t len)
 	return rv == 0 ? need_descriptor(fd) : rv;
 }
 
-/* The other name that it has where libraft was built for large files. */
 int segment_allocate_large(int fd, off_t at, off_t len)
 {
 	return segment_allocate(fd, at, len);

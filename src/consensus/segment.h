@@ -1,19 +1,23 @@
-/* The files that libraft is going to write its log to: see segment.c. */
+/* Preallocation of Raft log segment files. See segment.c for the rationale. */
 #ifndef CONSENSUS_SEGMENT_H
 #define CONSENSUS_SEGMENT_H
 
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* posix_fallocate() of this program, for libraft too: open segments are filled with zeros.
- * Returns the error. */
+/* Replacement for posix_fallocate() in the whole process, including libraft. It also zero-fills
+ * open Raft log segments, which speeds up later synchronous writes. Returns 0 or an errno value. */
 int segment_allocate(int fd, off_t at, off_t len) __asm__("posix_fallocate");
+
+/* segment_allocate() exported as posix_fallocate64(), for libraft builds with large file
+ * support. */
 int segment_allocate_large(int fd, off_t at, off_t len) __asm__("posix_fallocate64");
 
-/* True when the file is an open segment of a log, by its name. */
+/* Return true if fd refers to an open (not yet finalized) Raft log segment, that is, a file named
+ * "open-*". */
 bool segment_is_open(int fd);
 
-/* True when a segment of that name is in the directory. */
+/* Return true if dir contains a Raft log segment with the given file name. */
 bool segment_exists(const char *dir, const char *name);
 
 #endif

@@ -1,29 +1,28 @@
-/* Entries on their way to the members: what libraft wants sent, and no more of it at a time than
- * a link takes.
+/* Per-follower flow control for AppendEntries.
  *
- * libraft counts entries, not bytes, and knows nothing of links: until the first answer it wants
- * the same entries sent with every heartbeat, and while it has entries to send it sends no empty
- * message. On a slow link both are fatal: megabytes sent twice, and a follower that does not
- * hear of its leader for as long as they take. So
+ * libraft counts entries rather than bytes and is unaware of link capacity. Until the first reply
+ * it resends the same entries at every heartbeat, and it sends no empty heartbeats while entries
+ * are pending. On a slow link this duplicates megabytes of data, during which the follower receives
+ * no heartbeat. Therefore:
  *
- *  - a run of entries waits here, in libraft's memory, while the link has enough before it;
- *  - what is on its way is not sent again, only what goes beyond it;
- *  - an empty message, which overtakes entries, goes out once a heartbeat beside them;
- *  - all of that is forgotten when it is lost: the member refused something, the link was made
- *    anew, nothing has moved for an election timeout, or this node leads in another term. */
+ * - Entries are queued here, without copying, while the link is backlogged.
+ * - Entries already in flight are not resent.
+ * - An empty AppendEntries, which overtakes queued entries, is sent every heartbeat interval.
+ * - The window is reset on a rejection, a reconnect, a new term, or an election timeout without
+ *   progress. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "consensus/internal.h"
 
-/* One order of libraft's to send entries. */
+/* A queued request from libraft to send an AppendEntries message. */
 struct run {
-	struct queue link;          /* in the way's runs */
-	struct raft_io_send *order; /* libraft's; its entries stay until the callback */
+	struct queue link;          /* in the send window's queue */
+	struct raft_io_send *order; /* owned by libraft; entries stay valid until cb */
 	raft_io_send_cb cb;
-	struct raft_message message; /* copied; the entries are libraft's */
-	unsigned next;               /* of the entries: what is sent next */
+	struct raft_message message; /* shallow copy; libraft owns the entries */
+	unsigned next;               /* position of the first unsent entry */
 };
 
 void runs_init(struct way *way)
@@ -69,13 +68,14 @@ static bool is_full(const struct consensus *c, const struct way *way)
 	return c->ops.backlog != NULL && c->ops.backlog(c->ops.arg, way->name) > RUNS_AHEAD_MAX;
 }
 
-/* True when entries are on their way that the member has not acknowledged. */
+/* Return true if the window holds entries that the peer has not acknowledged. */
 static bool is_under_way(const struct consensus *c, const struct peer *peer)
 {
 	return peer->way.last > match_of(c, peer->id);
 }
 
-/* See what became of what was sent; forget what is lost. */
+/* Update the peer's progress. Reset its window if leadership changed or replication stalled for an
+ * election timeout. */
 static void review(struct consensus *c, struct peer *peer)
 {
 	struct way *way = &peer->way;
@@ -154,7 +154,8 @@ void runs_pump(struct consensus *c)
 	}
 }
 
-/* The deadline applies only while a member has stored entries whose commit it was not sent. */
+/* Return when to announce the commit index, or INT64_MAX if every follower has been sent the commit
+ * index for the entries it stores. */
 static int64_t announcement_due_ms(const struct consensus *c)
 {
 	const struct announcement *a = &c->announcement;
@@ -184,8 +185,8 @@ int64_t runs_due_ms(const struct consensus *c)
 	return due_ms;
 }
 
-/* An empty message overtakes entries: it refers to what the member has acknowledged, else it
- * would be refused and the entries sent twice. */
+/* Point a heartbeat's prev_log_index at the last acknowledged entry. Heartbeats overtake entries in
+ * flight and would otherwise be rejected, causing a retransmission. */
 static void anchor(const struct consensus *c, const struct peer *peer,
                    struct raft_append_entries *a)
 {
@@ -260,8 +261,8 @@ void consensus_announce_commit(struct consensus *c)
 	}
 }
 
-/* How many of the entries from index on are on their way already; what does not continue them
- * takes their place. */
+/* Return how many of the n entries starting at index are already in the window. If they neither
+ * overlap nor extend it, restart the window at index. */
 static unsigned overlap(const struct consensus *c, struct way *way, raft_index index, unsigned n)
 {
 	if (way->last == 0 || index < way->first || index > way->last + 1) {
@@ -294,7 +295,7 @@ bool runs_take(struct consensus *c, struct peer *peer, struct raft_io_send *orde
 		way->moved_ms = inside_now_ms(c);
 		pump(c, peer);
 	}
-	/* Perhaps the callback came within pump(). */
+	/* flush_window() may already have invoked the callback. */
 	if (inside_now_ms(c) - way->heartbeat_ms >= (int64_t)c->raft.heartbeat_timeout)
 		runs_heartbeat(c, peer, m);
 	return run != NULL;
@@ -305,7 +306,8 @@ void runs_refused(struct consensus *c, raft_id id, raft_index rejected)
 	struct peer *peer = peer_of(c, id);
 	const int64_t now_ms = inside_now_ms(c);
 
-	/* Of several messages behind a gap each is refused: one new start answers all of them. */
+	/* The follower rejects every message after a gap. One reset covers all of those
+	 * rejections. */
 	if (peer == NULL || peer->way.last == 0 ||
 	    (rejected + 1 != peer->way.first &&
 	     now_ms - peer->way.refused_ms < (int64_t)c->raft.election_timeout / 2))

@@ -1,6 +1,6 @@
-/* Taking a snapshot of this node's own state: chunks to the chunk disk, then the manifest to
- * libraft's. Never reported as failed: libraft would abort. A full disk is asked again until it
- * has space; an I/O error stops the node. */
+/* Takes snapshots of the local store: writes the chunks to chunk storage, then the manifest through
+ * libraft's disk backend. Failures are never reported to libraft, which would abort. Writes to a
+ * full disk are retried until they succeed; an I/O error stops the node. */
 #include "consensus/snapshotter.h"
 
 #include <assert.h>
@@ -18,8 +18,9 @@ struct chunk_name chunk_name_of(const struct manifest *m, unsigned chunk)
 	return name;
 }
 
-/* A snapshot costs as much as the state is large: wait until the log has grown by a fair part of
- * it, and while a member fetches the present one. Not for ever: the log is kept until then. */
+/* The cost of a snapshot grows with the store, so defer it until the log has grown by a quarter of
+ * the store size, and while a peer is fetching the current one. The deferral is bounded because it
+ * delays log compaction. */
 static bool worth_it(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -33,7 +34,8 @@ static bool worth_it(struct consensus *c)
 	return p->applied_bytes >= store_bytes(c->store) / 4;
 }
 
-/* As few entries as make a quarter of the bytes between snapshots, by their average. */
+/* Return the number of log entries to retain after a snapshot: about a quarter of snapshot_bytes at
+ * the average entry size, and at most snapshot_trailing. */
 static unsigned trailing_of(const struct consensus *c)
 {
 	const raft_index since = c->raft.commit_index - c->raft.trail.snapshot.index;
@@ -78,7 +80,7 @@ int snapshotter_begin(struct consensus *c)
 	return 0;
 }
 
-/* libraft takes snapshots when something is committed. */
+/* libraft takes snapshots only after a commit, so a leader appends a barrier to trigger one. */
 void snapshotter_renew(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -114,7 +116,8 @@ int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snaps
 	return 0;
 }
 
-/* No more chunks are on their way or set aside than SNAPSHOTTER_STORES_MAX. */
+/* Queue a chunk for a later write attempt. In-flight and queued chunks together never exceed
+ * SNAPSHOTTER_WRITES_MAX. */
 static void set_aside(struct consensus *c, unsigned chunk, uint8_t *bytes, size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -131,7 +134,7 @@ static void store_chunk(struct consensus *c, unsigned chunk, uint8_t *bytes, siz
 	const struct chunk_name name = chunk_name_of(image_manifest(p->image), chunk);
 	uint64_t tag = (uint64_t)chunk << ASKER_BITS | ASKER_SNAPSHOTTER;
 
-	/* What is there is as good as what would be written, unless something there is damaged. */
+	/* Reuse an existing file, unless corruption has been detected. */
 	if (!p->damaged && c->chunks->has(c->chunks, &name)) {
 		free(bytes);
 		return;
@@ -143,8 +146,9 @@ static void store_chunk(struct consensus *c, unsigned chunk, uint8_t *bytes, siz
 	set_aside(c, chunk, bytes, len);
 }
 
-/* A snapshot has time, unless the log, which is kept until it is complete, grows faster than it
- * gets along, keeping the state as it was takes too much memory, or a fetched one waits for it. */
+/* Return true if the snapshot should bypass the rate limit: it repairs corruption, a fetched
+ * snapshot is waiting for it, copy-on-write uses too much memory, or the log grows faster than the
+ * snapshot progresses. */
 static bool in_a_hurry(const struct consensus *c)
 {
 	const struct snapshotter *p = &c->snapshotter;
@@ -162,7 +166,7 @@ static bool is_paused(const struct consensus *c)
 	return c->last_ms * 1000 < c->snapshotter.pace_us && !in_a_hurry(c);
 }
 
-/* The next chunk begins when this one's bytes are due at the pace that snapshots have. */
+/* Charge a chunk of len bytes against the rate limit, delaying the next chunk accordingly. */
 static void keep_pace(struct consensus *c, size_t len)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -173,8 +177,8 @@ static void keep_pace(struct consensus *c, size_t len)
 	p->pace_us = (p->pace_us > earliest_us ? p->pace_us : earliest_us) + cost_us;
 }
 
-/* Encode the next chunk, or some of a long one, and store it when it is whole. Returns how many
- * bytes it took. */
+/* Encode the next chunk, or part of a large one, and write it once complete. Returns the bytes to
+ * charge against the step budget. */
 static size_t next_chunk(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -237,7 +241,7 @@ static void store_more(struct consensus *c)
 		bytes += next_chunk(c);
 }
 
-/* Encoding these chunks is the longest time for which taking a snapshot holds up anything else. */
+/* One encoding step is the longest that a snapshot blocks the event loop. */
 void snapshotter_step(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -334,7 +338,7 @@ static void put_done(struct raft_io_snapshot_put *request, int status)
 	inside_leave(c);
 }
 
-/* All chunks are durable: the manifest follows. */
+/* Write the manifest. All chunks must already be durable. */
 static enum status put_manifest(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
@@ -386,7 +390,7 @@ void snapshotter_synced(struct consensus *c, enum status st)
 	}
 	if (put_manifest(c) == ST_OK)
 		return;
-	/* Short of memory: later. */
+	/* Out of memory; retry later. */
 	p->state = SNAPSHOTTER_TAKING;
 	p->retry_ms = inside_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 }
@@ -419,7 +423,8 @@ void snapshotter_keep(struct consensus *c)
 	c->chunks->keep(c->chunks, wanted, c);
 }
 
-/* b: room for its bytes, the same for all chunks. */
+/* Read one chunk from disk and pass it to the loader. b is a scratch buffer reused for all
+ * chunks. */
 static enum status load_chunk(struct consensus *c, struct image_loader *l, const struct manifest *m,
                               unsigned chunk, struct buf *b)
 {
@@ -500,8 +505,8 @@ err_manifest:
 	return st;
 }
 
-/* libraft gets its request back. One that is on its way to libraft's disk comes back from
- * there. */
+/* Cancel libraft's request, unless the manifest write is in flight: the disk backend completes that
+ * one. */
 void snapshotter_close(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;

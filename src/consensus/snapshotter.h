@@ -1,14 +1,15 @@
-/* Snapshots of the state on their way to the disk and between members; inside this module.
+/* Creation and transfer of snapshots. Internal to the consensus module.
  *
- * libraft keeps a snapshot's manifest only (store/snapshot.h); the chunks are kept by the chunk
- * disk and fetched by members from each other:
+ * libraft stores only a snapshot's manifest (store/snapshot.h). The chunks are kept in chunk
+ * storage (struct chunk_disk), and members fetch them from each other.
  *
- *   taking    machine_snapshot() begins an image; shim_snapshot_put() hands it over to
- *             snapshotter_put(); chunks are encoded and stored a few at a time while commands go
- *             on; when all are durable the manifest goes to libraft's disk
- *   fetching  an install message carries a manifest: it is held back, chunks that are not here
- *             are asked for, checked and stored; when all are durable the message is given to
- *             libraft, which persists the manifest and asks for the state, ready by then */
+ * Creation: the FSM's snapshot callback calls snapshotter_begin(), and shim_snapshot_put() passes
+ * libraft's request to snapshotter_put(). Chunks are encoded and written a few at a time while
+ * commands continue to be applied. Once all are durable, the manifest is written.
+ *
+ * Transfer: an InstallSnapshot message, which carries a manifest, is deferred while the missing
+ * chunks are requested, verified and stored. Once all are durable, the message is delivered to
+ * libraft, which persists the manifest and restores the already loaded state. */
 #ifndef CONSENSUS_SNAPSHOTTER_H
 #define CONSENSUS_SNAPSHOTTER_H
 
@@ -25,156 +26,211 @@ struct wire;
 
 enum snapshotter_state {
 	SNAPSHOTTER_IDLE,
-	SNAPSHOTTER_BEGUN,   /* the image is begun, libraft has not handed it over yet */
-	SNAPSHOTTER_TAKING,  /* chunks are being stored */
-	SNAPSHOTTER_SYNCING, /* all stored, made durable */
-	SNAPSHOTTER_PUTTING, /* the manifest goes to libraft's disk */
-	SNAPSHOTTER_FAILED,  /* it did not get there: libraft hears of it when it closes */
+	SNAPSHOTTER_BEGUN,   /* state captured; waiting for snapshotter_put() */
+	SNAPSHOTTER_TAKING,  /* encoding and writing chunks */
+	SNAPSHOTTER_SYNCING, /* all chunks written; waiting for the sync */
+	SNAPSHOTTER_PUTTING, /* writing the manifest through libraft's backend */
+	SNAPSHOTTER_FAILED,  /* manifest write failed; the request is canceled on close */
 };
 
-/* A chunk that the disk had no space for. */
+/* An encoded snapshot chunk whose write must be retried, for example because the disk was full. */
 struct stuck_chunk {
-	unsigned chunk; /* which */
+	unsigned chunk; /* chunk index */
 	uint8_t *bytes; /* owned */
-	size_t len;     /* of bytes */
+	size_t len;
 };
 
-/* The snapshot being taken of this node's own state. */
+/* State for taking incremental, rate-limited snapshots of the local store. */
 struct snapshotter {
 	enum snapshotter_state state;
-	struct image *image; /* being taken; owned */
-	struct buf chunk;    /* being encoded; a long one takes several steps */
-	bool encoded;        /* nothing left to encode */
-	unsigned storing;    /* chunks on their way to the disk */
+	struct image *image; /* point-in-time view of the store; owned */
+	struct buf chunk;    /* partly encoded chunk; large ones take several steps */
+	bool encoded;        /* all chunks have been encoded */
+	unsigned storing;    /* chunk writes in flight */
 	struct stuck_chunk stuck[SNAPSHOTTER_STORES_MAX];
-	unsigned n_stuck;                   /* of these */
-	int64_t retry_ms;                   /* when to try again */
-	int64_t pace_us;                    /* when the next chunk may be encoded */
-	unsigned reached;                   /* chunks before this one are encoded */
-	unsigned trailing;                  /* as libraft asked */
+	unsigned n_stuck;
+	int64_t retry_ms;                   /* time of the next retry, or 0 */
+	int64_t pace_us;                    /* earliest time to encode the next chunk */
+	unsigned reached;                   /* all chunks below this index are encoded */
+	unsigned trailing;                  /* log entries to retain, as requested by libraft */
 	struct raft_io_snapshot_put *asked; /* libraft's request */
 	raft_io_snapshot_put_cb cb;
-	const struct raft_snapshot *snapshot; /* libraft's, without content */
-	struct raft_snapshot put;             /* the same with the manifest */
-	struct raft_buffer buf;               /* the manifest's bytes; owned while putting */
-	struct manifest *last;                /* of the newest whole snapshot here; owned or NULL */
-	struct manifest *before;              /* of the one before: members may be fetching it */
-	uint64_t applied_bytes;               /* of commands since the newest */
-	uint64_t all_bytes;                   /* of commands since this process started */
-	int64_t wanted_ms;                    /* when a member last asked for a chunk; 0: never */
-	bool damaged;                         /* a chunk on the disk is: encode all anew, soon */
-	int64_t begun_us;                     /* the one being taken */
-	struct consensus_snapshotter taking;  /* its figures so far */
-	struct consensus_snapshotter taken;   /* those of the newest that is complete */
-	struct raft_barrier nudge;            /* an entry for libraft to take a snapshot after */
+	const struct raft_snapshot *snapshot; /* libraft's snapshot descriptor, without data */
+	struct raft_snapshot put;             /* copy of *snapshot with the manifest as its data */
+	struct raft_buffer buf;               /* encoded manifest; owned while being written */
+	struct manifest *last;                /* newest complete local snapshot, or NULL; owned */
+	struct manifest *before;              /* retained because peers may still be fetching it */
+	uint64_t applied_bytes;               /* command bytes applied since the last snapshot began */
+	uint64_t all_bytes;                   /* command bytes applied since process start */
+	int64_t wanted_ms;                    /* time of the last chunk request from a peer, or 0 */
+	bool damaged;                         /* a stored chunk is corrupt; rewrite all chunks soon */
+	int64_t begun_us;                     /* start time of the current snapshot */
+	struct consensus_snapshotter taking;  /* for the snapshot in progress */
+	struct consensus_snapshotter taken;   /* for the last completed snapshot */
+	struct raft_barrier nudge;            /* no-op entry whose commit triggers a snapshot */
 };
 
 enum chunk_place { CHUNK_MISSING, CHUNK_COMING, CHUNK_DONE };
 
-/* A chunk on its way here: asked for block by block, or read from our own disk; then checked
- * and built into the state; then stored. */
+/* Progress of one chunk of a snapshot fetch. The chunk is requested block by block or read from the
+ * local disk, then verified and loaded into the new state, then stored. */
 enum part_state {
 	PART_FREE,
 	PART_READING,
 	PART_ASKING,
-	PART_WHOLE, /* its bytes are here: to be built in, one after the other */
+	PART_WHOLE, /* all bytes available; chunks are loaded one at a time */
 	PART_STORING,
 	PART_STUCK
 };
 
+/* The transfer of one snapshot chunk. Up to FETCH_PARTS run concurrently. */
 struct fetch_part {
 	enum part_state state;
-	unsigned chunk;   /* which */
-	bool stored;      /* WHOLE: read from our own disk */
-	uint8_t *bytes;   /* ASKING, WHOLE, STUCK: owned */
-	uint64_t got;     /* ASKING: bytes that came */
-	int64_t asked_ms; /* ASKING, STUCK: when it was last asked for or tried */
+	unsigned chunk;   /* chunk index */
+	bool stored;      /* in RECEIVED: the chunk was read from the local disk */
+	uint8_t *bytes;   /* owned in REQUESTING, RECEIVED and RETRY_WAIT */
+	uint64_t got;     /* bytes received so far, in REQUESTING */
+	int64_t asked_ms; /* time of the last request or write attempt */
 };
 
-/* The snapshot being fetched from the leader. */
+/* State of a snapshot download from the leader. */
 struct fetch {
 	bool active;
-	bool syncing;        /* all chunks are stored, being made durable */
-	bool durable;        /* the message can be handed in */
-	bool installing;     /* libraft gets or has it */
-	uint64_t generation; /* tells answers to this one from those to earlier ones */
-	raft_id from;        /* the leader */
-	raft_term term;      /* ... in this term */
-	raft_term last_term; /* of the last entry in the state */
+	bool syncing;        /* all chunks stored; waiting for the sync */
+	bool durable;        /* the message is ready for delivery to libraft */
+	bool installing;     /* the message has been passed to libraft */
+	uint64_t generation; /* identifies stale completions from earlier fetches */
+	raft_id from;        /* the leader's ID */
+	raft_term term;      /* the leader's term */
+	raft_term last_term; /* term of the snapshot's last entry */
 	char name[NODE_NAME_MAX];
-	uint8_t *message; /* the install message; owned */
+	uint8_t *message; /* deferred InstallSnapshot message; owned */
 	size_t message_len;
 	struct manifest *manifest;   /* owned */
 	struct image_loader *loader; /* owned */
-	unsigned next;               /* first chunk that was not begun */
-	unsigned done;               /* chunks built in and stored */
-	uint64_t bytes_all;          /* of all chunks */
-	uint64_t bytes_done;         /* of those done */
-	uint64_t bytes_fetched;      /* that came over the network */
+	unsigned next;               /* first chunk not yet started */
+	unsigned done;               /* number of chunks loaded and stored */
+	uint64_t bytes_all;          /* size of all chunks */
+	uint64_t bytes_done;         /* size of the completed chunks */
+	uint64_t bytes_fetched;      /* bytes received over the network */
 	int64_t begun_ms;
-	int64_t progress_ms; /* when something last came or was stored */
-	int64_t patience_ms; /* after so long without it, what was asked for is lost */
+	int64_t progress_ms; /* time when data was last received or stored */
+	int64_t patience_ms; /* resend requests after this long without progress */
 	struct fetch_part parts[FETCH_PARTS];
-	struct fetch_part *building; /* which is being built in; NULL: none */
+	struct fetch_part *building; /* chunk being loaded into the new state, or NULL */
 };
 
-/* Who asked the chunk disk: the lowest byte of a tag. */
+/* The component that issued a chunk storage request. Stored in the low byte of the request's tag to
+ * route the completion. */
 enum chunk_asker { ASKER_SNAPSHOTTER = 1, ASKER_FETCH = 2, ASKER_BLOCKS = 3 };
 #define ASKER_BITS 8
 
-/* chunks.c: the chunk disk's answers to whom they belong. */
+/* Register the chunk storage callbacks, which route each completion to the component that issued
+ * the request. */
 void chunks_listen(struct consensus *c);
+
+/* Unregister the chunk storage callbacks and stop taking, fetching and serving snapshots. */
 void chunks_close(struct consensus *c);
 
-/* snapshotter.c */
-/* machine_snapshot(): RAFT_BUSY when it is not the time for one. */
+/* Taking snapshots (snapshotter.c). */
+/* Start a snapshot of the store, on behalf of libraft's FSM snapshot callback. Returns 0,
+ * RAFT_NOMEM, or RAFT_BUSY if a snapshot or fetch is in progress or the snapshot should be
+ * deferred. */
 int snapshotter_begin(struct consensus *c);
-/* True when the snapshot that libraft wants stored is the snapshot just begun. */
+/* Return true between snapshotter_begin() and snapshotter_put(), when the snapshot that libraft
+ * asks to store is the local one rather than the leader's. */
 bool snapshotter_is_begun(const struct consensus *c);
-/* Commands were applied: when they are many bytes, have libraft ask for a snapshot early. */
+/* Account for the size of applied commands. When the total reaches the configured snapshot_bytes,
+ * make libraft request a snapshot early. */
 void snapshotter_note_applied(struct consensus *c, size_t bytes);
-/* A chunk on the disk is damaged: take a new snapshot, whole, as soon as can be. */
+/* Schedule a snapshot that rewrites every chunk, as soon as possible. Call when a stored chunk is
+ * found to be corrupt. */
 void snapshotter_renew(struct consensus *c);
+
+/* Accept libraft's request to store the snapshot started by snapshotter_begin(). cb runs once the
+ * chunks and manifest are durable, or on close. trailing is the number of log entries to retain.
+ * Always returns 0. */
 int snapshotter_put(struct consensus *c, unsigned trailing, struct raft_io_snapshot_put *request,
                     const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
+
+/* Encode and write a bounded amount of the snapshot in progress, if any. */
 void snapshotter_step(struct consensus *c);
-/* When snapshotter_step() is wanted; INT64_MAX: not by time. */
+/* Return the time at which snapshotter_step() should next run, or INT64_MAX if no timer is
+ * needed. */
 int64_t snapshotter_due_ms(const struct consensus *c);
+
+/* Handle completion of a chunk write; tag is the chunk index. Takes ownership of bytes. ST_NO_SPACE
+ * and ST_NOMEM are retried, and other errors are fatal. */
 void snapshotter_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes,
                         size_t len);
+
+/* Handle completion of the chunk sync by writing the snapshot's manifest. A failed sync is
+ * fatal. */
 void snapshotter_synced(struct consensus *c, enum status st);
-/* A whole snapshot is here by other means: loaded or installed. Takes m over. */
+/* Record m as the manifest of the newest local snapshot, taking ownership of it. The previous
+ * manifest is retained for peers that are still fetching it. */
 void snapshotter_adopt(struct consensus *c, struct manifest *m);
-/* Remove the chunks that neither snapshot nor fetch needs. */
+/* Delete stored chunks that are referenced by neither the two newest snapshots nor the current
+ * fetch. */
 void snapshotter_keep(struct consensus *c);
-/* Load a state from the chunk disk, while starting. */
+/* Restore the store at startup from an encoded manifest and its chunks on disk. Blocks until done.
+ * Returns ST_CORRUPT if a chunk is missing or invalid. */
 enum status snapshotter_load(struct consensus *c, const uint8_t *bytes, size_t len);
+
+/* Cancel the snapshot in progress, if any, and free the snapshotter's resources. */
 void snapshotter_close(struct consensus *c);
-/* What a manifest calls a chunk. */
+/* Return the name under which the chunk with the given index in manifest m is stored. */
 struct chunk_name chunk_name_of(const struct manifest *m, unsigned chunk);
 
-/* fetch.c */
-/* An install message with a manifest came: fetch what is missing. Borrows bytes. */
+/* Fetching snapshots from the leader (fetch.c). */
+/* Start fetching the missing chunks of an InstallSnapshot message. bytes is the encoded message,
+ * which is copied, and w its decoded form. Returns ST_NOT_FOUND if no fetch is needed and the
+ * message should go straight to libraft. */
 enum status fetch_begin(struct consensus *c, raft_id from, const char *from_name,
                         const uint8_t *bytes, size_t len, const struct wire *w);
+
+/* Advance the snapshot fetch: request, load and sync chunks, then deliver the InstallSnapshot
+ * message to libraft. Aborts a fetch that is stalled or obsolete. */
 void fetch_step(struct consensus *c);
+
+/* Return the time at which fetch_step() should next run, or INT64_MAX if no timer is needed. */
 int64_t fetch_due_ms(const struct consensus *c);
+
+/* Handle completion of the disk write of a fetched snapshot chunk. Takes ownership of bytes. */
 void fetch_stored(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
+
+/* Handle completion of the sync that makes the fetched snapshot chunks durable. */
 void fetch_synced(struct consensus *c, uint64_t tag, enum status st);
+
+/* Handle completion of the read of a snapshot chunk that was already on the local disk. Takes
+ * ownership of bytes. */
 void fetch_read(struct consensus *c, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
+
+/* Handle a block of a snapshot chunk received from the leader. Returns ST_NOT_FOUND if it is
+ * unexpected or a duplicate, or ST_INVALID if the chunk size contradicts the manifest. */
 enum status fetch_block(struct consensus *c, raft_id from, const struct chunk_block *block);
-/* machine_restore(): the state that was fetched takes the store's place. */
+/* Replace the store's contents with the fetched snapshot, on behalf of libraft's FSM restore
+ * callback. bytes is the encoded manifest; returns ST_CORRUPT if it is not the one that was
+ * fetched. */
 enum status fetch_restore(struct consensus *c, const uint8_t *bytes, size_t len);
+
+/* End the current snapshot fetch, if any, and free its resources. */
 void fetch_end(struct consensus *c);
 
-/* blocks.c: chunks for other members. */
+/* Serve a peer's request for a block of a snapshot chunk. The block is read and sent
+ * asynchronously. Returns ST_BUSY if too many reads are in flight; the peer will retry. */
 enum status blocks_want(struct consensus *c, raft_id from, const char *from_name,
                         const struct chunk_want *want);
-/* A member says that a chunk which it got from here is damaged: look, and take a new snapshot
- * when it is. */
+/* Handle a peer's report that a chunk served by this node is corrupt: verify the local copy, and
+ * take a new snapshot if the report is correct. Returns ST_NOT_FOUND for an unknown chunk, or
+ * ST_BUSY if too many reads are in flight. */
 enum status blocks_bad(struct consensus *c, const struct chunk_name *name);
+
+/* Handle completion of a disk read started to serve or verify a snapshot chunk. Borrows bytes. */
 void blocks_read(struct consensus *c, uint64_t tag, enum status st, const uint8_t *bytes,
                  size_t len);
+
+/* Free the state used to serve snapshot blocks to peers. */
 void blocks_close(struct consensus *c);
 
 #endif

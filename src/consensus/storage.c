@@ -21,28 +21,28 @@
 #include "consensus/storage_chunks.h"
 
 enum {
-	DISK_RETRY_MS = 250,   /* a full disk is asked again this often */
-	NEVER_MS = 0x7FFFFFFF, /* beyond any process that has to stop */
-	DIR_NAME_MAX = 900,    /* libraft's limit is 1024 with a file name */
+	DISK_RETRY_MS = 250,   /* retry interval when the disk is full */
+	NEVER_MS = 0x7FFFFFFF, /* retry delay that effectively disables retries */
+	DIR_NAME_MAX = 900,    /* libraft allows 1024 bytes, including the file name */
 };
 
-/* Below the log's directory: chunks of the state. */
+/* Subdirectory of the log directory that holds snapshot chunks. */
 #define STATE_DIR "state"
 
 struct storage {
-	struct log_writer log;              /* in front of libraft's libuv backend */
+	struct log_writer log;              /* wraps libraft's libuv backend */
 	struct chunk_files *chunks;         /* owned */
-	struct raft_uv_transport transport; /* without a network */
-	struct raft_tracer tracer;          /* where the backend says that a write failed */
+	struct raft_uv_transport transport; /* stub; performs no networking */
+	struct raft_tracer tracer;          /* detects write failures in the backend's trace output */
 	struct crc crc;
-	struct metadata metadata; /* as the backend stored it last */
-	bool sealed;              /* the first seals exist */
+	struct metadata metadata; /* last metadata stored by the backend */
+	bool sealed;              /* the metadata checksum files exist */
 	char dir[DIR_NAME_MAX + 1];
 	void (*failed_cb)(void *arg, const char *why);
 	void *failed_arg;
-	int64_t began_us;                          /* the write under way */
-	uint64_t writes;                           /* that have ended */
-	void (*written_cb)(void *arg, int64_t us); /* NULL: nobody is told */
+	int64_t began_us;                          /* start time of the write in flight */
+	uint64_t writes;                           /* completed log writes */
+	void (*written_cb)(void *arg, int64_t us); /* optional */
 	void *written_arg;
 };
 
@@ -77,20 +77,20 @@ static void no_close(struct raft_uv_transport *t, raft_uv_transport_close_cb cb)
 	cb(t);
 }
 
-/* What the backend says when a file operation failed behind our back. It retries failed writes
- * (with a pointer to the wrong structure) and forgets about failed clean-ups; both leave a disk
- * whose content nobody knows. Messages of libraft 0.22. */
+/* Prefixes of the libraft 0.22 trace messages that reveal otherwise unreported I/O failures. The
+ * backend retries failed writes (with a pointer to the wrong struct) and ignores failed cleanups.
+ * Both leave the disk in an unknown state. */
 static const char *const failures[] = {
-    "retry failed write", /* in the loop's thread */
-    "truncate segment ",  /* the rest in worker threads */
+    "retry failed write", /* emitted on the event loop thread */
+    "truncate segment ",  /* this and the following: on worker threads */
     "unlink segment ",
     "sync data directory: ",
 };
 
-/* In the loop's thread, followed by the file's name. */
+/* Trace message emitted on the event loop thread, followed by the file name. */
 static const char retry_segment[] = "retry creating segment ";
 
-/* The process has to stop. Retries would crash, or go on for ever: put them off. */
+/* Report a fatal storage failure and disable libraft's retries, which would crash or never end. */
 static void tell_failure(struct storage *s, const char *why)
 {
 	atomic_store(&s->log.failed, true);
@@ -100,8 +100,8 @@ static void tell_failure(struct storage *s, const char *why)
 	s->failed_cb = NULL;
 }
 
-/* A new segment that cannot be allocated is removed, and tried again: the disk is full. When it
- * is still there, the directory could not be synced, and each retry would find it in the way. */
+/* If the disk is full, libraft deletes the new segment and retries. If the segment still exists,
+ * the directory sync failed instead, and every retry would collide with the file. */
 static void check_retry(struct storage *s, const char *name)
 {
 	if (segment_exists(s->dir, name))
@@ -162,8 +162,9 @@ static void on_write(void *arg, bool durable)
 		s->written_cb(s->written_arg, now_us() - s->began_us);
 }
 
-/* Seal what the backend has just stored. A failure of either leaves a file that nobody can
- * vouch for: nothing more is stored, and the next start takes the step back. */
+/* Write the checksum file for a metadata update whose result was rv. If either write fails, the
+ * metadata cannot be verified: all further writes fail, and the next startup rolls the update
+ * back. */
 static int seal(struct storage *s, const struct metadata *stored, int rv)
 {
 	char why[SEAL_WHY_MAX];
@@ -202,7 +203,7 @@ static int set_vote(struct raft_io *io, raft_id id)
 	return seal(s, &next, s->log.backend.set_vote(io, id));
 }
 
-/* libraft stores term 1 on the way, as the first version. */
+/* libraft's bootstrap also stores term 1, as metadata version 1. */
 static int bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 {
 	const struct metadata first = {.version = 1, .term = 1};
@@ -212,7 +213,7 @@ static int bootstrap(struct raft_io *io, const struct raft_configuration *conf)
 	return rv != 0 ? rv : seal(s, &first, 0);
 }
 
-/* Nothing of libraft's has looked at the directory yet, and so tidied nothing away. */
+/* Verify the directory before libraft opens it and cleans up any evidence of corruption. */
 static int init(struct raft_io *io, raft_id id, const char *address)
 {
 	struct storage *s = of_io(io);
@@ -233,7 +234,6 @@ static int init(struct raft_io *io, raft_id id, const char *address)
 	return rv;
 }
 
-/* Our functions take the places of the backend's. */
 static void wrap(struct storage *s)
 {
 	log_writer_init(&s->log);
@@ -245,8 +245,8 @@ static void wrap(struct storage *s)
 	s->log.io.set_vote = set_vote;
 }
 
-/* True when the directory holds nothing of libraft's but its first metadata file, and perhaps
- * what it was writing when it died: that is removed unseen, like its probe. */
+/* Return true if metadata1 is the only libraft file in dir. Temporary and probe files are ignored,
+ * because libraft deletes them unread. */
 static bool only_first_metadata(const char *dir)
 {
 	struct dirent *entry;
@@ -267,8 +267,8 @@ static bool only_first_metadata(const char *dir)
 	return first && !other;
 }
 
-/* Founding writes the term, then the first entry. When it was interrupted between the two,
- * libraft refuses to do it again: take the first half back. Nobody was voted for in it. */
+/* Bootstrap writes the term and then the first entry. After a crash in between, libraft refuses to
+ * bootstrap again, so delete the metadata. This is safe because it records no vote. */
 static void undo_half_founding(const char *dir)
 {
 	static const uint8_t half[METADATA_BYTES] = {[0] = 1, [8] = 1, [16] = 1};
@@ -328,7 +328,7 @@ enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage
 	s->tracer.version = 2;
 	s->tracer.emit = trace_cb;
 	raft_uv_set_tracer(&s->log.io, &s->tracer);
-	/* A voter must not come back without entries that it acknowledged. */
+	/* Automatic recovery could discard entries that this voter has acknowledged. */
 	raft_uv_set_auto_recovery(&s->log.io, false);
 	raft_uv_set_disk_retry(&s->log.io, DISK_RETRY_MS);
 	wrap(s);

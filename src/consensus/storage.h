@@ -1,4 +1,4 @@
-/* libraft's libuv disk backend, prepared for us: no network, no silent auto-recovery. */
+/* Raft storage: libraft's libuv disk backend with networking and automatic recovery disabled. */
 #ifndef CONSENSUS_STORAGE_H
 #define CONSENSUS_STORAGE_H
 
@@ -12,34 +12,39 @@ struct raft_io;
 struct uv_loop_s;
 struct storage;
 
-/* Open the directory (created by the caller). ST_IO with *why (static or until close). */
+/* Open Raft storage in dir, which must exist. Release it with storage_close(). On failure, returns
+ * ST_IO or ST_NOMEM and sets *errmsg to a string that the caller must not free. */
 CHECKED enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage **ret,
                                  const char **why);
 
-/* What to call when a write failed that libraft itself would retry for ever: the process must
- * stop, nobody can know what is on the disk. At most once; from the loop's thread. */
+/* Set the callback for write failures that libraft would otherwise retry forever. It runs at most
+ * once, on the event loop thread. The disk contents are then unknown, and the process must exit. */
 void storage_on_failure(struct storage *s, void (*failed_cb)(void *arg, const char *why),
                         void *arg);
 
-/* Whom to tell that entries became durable, and how long that took since they were given to the
- * disk; from the loop's thread. */
+/* Set the callback invoked when a log write becomes durable. It receives the write latency in
+ * microseconds and runs on the event loop thread. */
 void storage_on_written(struct storage *s, void (*written_cb)(void *arg, int64_t us), void *arg);
 
-/* Writes of the log that have ended; and whether one is under way. */
+/* Return the number of completed log writes. *ret_busy is set to whether a write is in flight. */
 uint64_t storage_writes(const struct storage *s, bool *ret_busy);
 
-/* The raft_io to hand to consensus_new(). Owned by the storage. */
+/* Return the raft_io disk backend to pass to consensus_new(). It is owned by s. */
 struct raft_io *storage_io(struct storage *s);
 
-/* The disk for chunks of the state: files in the directory "state" below. Owned by the storage. */
+/* Return the snapshot chunk storage, which keeps its files in the "state" subdirectory. It is owned
+ * by s. */
 struct chunk_disk *storage_chunks(struct storage *s);
 
-/* hold: from now on appends wait for storage_submit(), so that what goes to other members leaves
- * before this node's own disk is kept busy. Not hold: none waits, and what waits is written. */
+/* Enable or disable deferred log writes. When enabled, appends are queued until storage_submit(),
+ * so that messages to peers can be sent before the local write starts. Disabling submits any queued
+ * appends. */
 void storage_hold(struct storage *s, bool hold);
+
+/* Start writing the queued log appends, unless a write is already in flight. */
 void storage_submit(struct storage *s);
 
-/* After consensus_close() has finished. */
+/* Close and free the storage. Call only after consensus_close() has completed. s may be NULL. */
 void storage_close(struct storage *s);
 
 #endif

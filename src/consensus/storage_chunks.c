@@ -19,12 +19,12 @@
 #include "store/snapshot.h"
 
 enum {
-	DIR_BYTES = 1024,  /* of the directory's name */
-	SUFFIX_BYTES = 32, /* of a name under which a file is written */
-	PATH_BYTES = DIR_BYTES + CHUNK_TEXT + SUFFIX_BYTES /* of a file's */
+	DIR_BYTES = 1024,  /* directory path */
+	SUFFIX_BYTES = 32, /* temporary file suffix */
+	PATH_BYTES = DIR_BYTES + CHUNK_TEXT + SUFFIX_BYTES /* full file path */
 };
 
-/* Versions of one chunk that are on the disk. */
+/* The versions of one chunk that exist on disk. */
 struct versions {
 	struct chunk_name *names; /* owned */
 	unsigned n;               /* used */
@@ -34,31 +34,32 @@ struct versions {
 struct chunk_files {
 	struct chunk_disk disk;
 	struct chunk_disk_ops ops;
-	bool heard; /* somebody listens */
+	bool heard; /* the callbacks in ops are registered */
 	struct uv_loop_s *loop;
 	struct versions chunks[IMAGE_CHUNKS];
-	struct removal *removal; /* under way, or NULL */
+	struct removal *removal; /* deletion in progress, or NULL */
 	unsigned pending;        /* jobs in worker threads */
-	uint64_t stores;         /* begun: each writes under a name of its own */
-	bool marking;            /* a mark is being written */
-	bool closing;            /* the last job frees */
+	uint64_t stores;         /* writes started; makes temporary names unique */
+	bool marking;            /* a commit checkpoint write is in flight */
+	bool closing;            /* free this struct when the last job finishes */
 	char dir[DIR_BYTES];
 };
 
-/* One job for a worker thread. */
+/* A chunk write, read or sync that runs in the thread pool. */
 struct job {
 	uv_work_t work;
 	struct chunk_files *files;
 	struct chunk_name name;
 	uint64_t tag;
-	uint64_t nth;    /* store: its number */
-	uint64_t offset; /* read: from where */
-	uint8_t *bytes;  /* store: lent; read: owned */
-	size_t len;      /* of bytes */
-	enum status st;  /* outcome */
+	uint64_t nth;    /* write sequence number, for the temporary name */
+	uint64_t offset; /* file offset for reads */
+	uint8_t *bytes;  /* borrowed for writes, owned for reads */
+	size_t len;
+	enum status st;  /* result */
 };
 
-/* Files being removed. Their names cannot be stored meanwhile. */
+/* A batch of chunk files being deleted. Writes to these names fail with ST_BUSY until it
+ * completes. */
 struct removal {
 	uv_work_t work;
 	struct chunk_files *files;
@@ -135,8 +136,8 @@ static bool files_has(struct chunk_disk *d, const struct chunk_name *name)
 	return false;
 }
 
-/* Our own snapshot and one that is fetched can store the same version at the same time: the bytes
- * are the same, the second one takes the first one's place. */
+/* A local snapshot and a fetch may write the same chunk version concurrently. The contents are
+ * identical, so the second safely replaces the first. */
 static void store_work(uv_work_t *work)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
@@ -156,7 +157,7 @@ static void store_after(uv_work_t *work, int status)
 	struct chunk_files *f = job->files;
 
 	if (status != 0)
-		job->st = ST_NOMEM; /* cancelled: not begun */
+		job->st = ST_NOMEM; /* canceled before it started */
 	if (job->st == ST_OK)
 		job->st = note(f, &job->name);
 	if (f->heard)
@@ -260,7 +261,7 @@ static enum status read_file(struct job *job, int fd)
 		return ST_NOT_FOUND;
 	if (job->len == SIZE_MAX)
 		job->len = (size_t)((uint64_t)info.st_size - job->offset);
-	/* One byte more, so that nothing is not NULL. */
+	/* Allocate an extra byte, since malloc(0) may return NULL. */
 	job->bytes = malloc(job->len + 1);
 	if (job->bytes == NULL)
 		return ST_NOMEM;
@@ -318,7 +319,8 @@ static void mark_after(void *arg)
 	job_over(f);
 }
 
-/* One at a time. */
+/* Start writing a commit checkpoint. Returns false if one is already in flight or the write cannot
+ * start. */
 static bool files_mark(struct chunk_disk *d, const struct commit_mark *mark)
 {
 	struct chunk_files *f = of(d);
@@ -340,7 +342,8 @@ static enum status files_marked(struct chunk_disk *d, struct commit_mark *ret)
 	return storage_mark_read(path, ret);
 }
 
-/* Straight into b: at a start all of the state comes through here. */
+/* Read a file directly into b. This avoids a copy, as the entire state is loaded this way at
+ * startup. */
 static enum status load_file(int fd, struct buf *b)
 {
 	const size_t start = b->len;
@@ -380,7 +383,7 @@ static void remove_work(uv_work_t *work)
 	char path[PATH_BYTES];
 	size_t i;
 
-	/* What cannot be removed now is found again at the next start. */
+	/* Ignore errors: leftover files are found again at the next startup. */
 	for (i = 0; i < r->n; i++) {
 		path_of(r->files, &r->names[i], "", path);
 		(void)unlink(path);
@@ -408,7 +411,7 @@ static size_t count_versions(const struct chunk_files *f)
 	return n;
 }
 
-/* Move the names that are not wanted from the list of what is there to the removal. */
+/* Move the chunks that keep_cb rejects from the index to the deletion batch r. */
 static void pick(struct chunk_files *f, struct removal *r,
                  bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
 {
@@ -429,7 +432,8 @@ static void pick(struct chunk_files *f, struct removal *r,
 	}
 }
 
-/* One removal at a time; what is left over then goes with the next one. */
+/* Delete the chunks that keep_cb rejects. If a deletion is already running, they are left for the
+ * next call. */
 static void files_keep(struct chunk_disk *d,
                        bool (*keep_cb)(void *arg, const struct chunk_name *name), void *arg)
 {
@@ -461,7 +465,7 @@ static void files_listen(struct chunk_disk *d, const struct chunk_disk_ops *ops)
 		f->ops = *ops;
 }
 
-/* Note what is there; half written files of an earlier life go. */
+/* Index the existing chunk files and delete temporary files left by a previous run. */
 static enum status scan(struct chunk_files *f)
 {
 	struct dirent *entry;

@@ -12,7 +12,7 @@
 #include "consensus/commit_checkpoint_format.h"
 #include "os/atomic_file.h"
 
-/* As that of every file in the directory that is not whole yet. */
+/* Suffix shared by all incomplete files in the directory. */
 #define TEMP_SUFFIX ".tmp"
 
 struct writing {
@@ -20,12 +20,12 @@ struct writing {
 	void (*done_cb)(void *arg);
 	void *arg;
 	uint8_t bytes[MARK_BYTES];
-	size_t len;  /* of each of two paths behind one another, with their ends: the file's ... */
-	char path[]; /* ... and that of the name under which it is written first */
+	size_t len;  /* size of each of the two buffers in path, including the NUL */
+	char path[]; /* the final path, followed by the temporary path */
 };
 
-/* It is a hint: where it cannot be written, the next start takes longer. Copies of a log's
- * directory share its files, so none is changed in its place. */
+/* Errors are ignored: the checkpoint is a hint, and without it the next startup only takes longer.
+ * The file is never modified in place, because copies of a log directory share its files. */
 static void write_work(uv_work_t *work)
 {
 	const struct writing *w = CONTAINER_OF(work, struct writing, work);

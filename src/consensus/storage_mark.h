@@ -1,4 +1,4 @@
-/* The mark of what is committed as a file. */
+/* File I/O for the commit checkpoint, which records a log index known to be committed. */
 #ifndef CONSENSUS_STORAGE_MARK_H
 #define CONSENSUS_STORAGE_MARK_H
 
@@ -6,14 +6,16 @@
 
 struct uv_loop_s;
 
-/* Write it in a worker thread, in the place of the one before: a loss of power leaves the old one
- * or the new one. done_cb comes from the loop, whatever became of it. Copies path and mark.
- * ST_NOMEM: not begun, done_cb does not come. */
+/* Atomically replace the commit checkpoint file in a worker thread; a power loss leaves either the
+ * old or the new version. Copies path and checkpoint. done_cb runs on the event loop whether or not
+ * the write succeeded. Returns ST_NOMEM, without calling done_cb, if the write cannot be
+ * started. */
 CHECKED enum status storage_mark_write(struct uv_loop_s *loop, const char *path,
                                        const struct commit_mark *mark, void (*done_cb)(void *arg),
                                        void *arg);
 
-/* At once, while starting. ST_NOT_FOUND: none, or none that is whole. */
+/* Read the commit checkpoint file synchronously, at startup. Returns ST_NOT_FOUND if it is missing
+ * or invalid. */
 CHECKED enum status storage_mark_read(const char *path, struct commit_mark *ret);
 
 #endif

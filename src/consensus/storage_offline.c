@@ -23,24 +23,24 @@
 
 enum {
 	DIR_BYTES = 1200,
-	CONFIGURATION_FORMAT = 1, /* libraft's, of an entry with a configuration */
-	BATCH_FRAME_BYTES = 4,    /* of an entry with commands: fsm.c */
-	STORING_MAX = 8,          /* chunks on their way to the disk */
-	READ_ID = 1,              /* whoever reads votes for nobody */
+	CONFIGURATION_FORMAT = 1, /* format version of libraft's configuration entries */
+	BATCH_FRAME_BYTES = 4,    /* header size of a command batch; see fsm.c */
+	STORING_MAX = 8,          /* maximum number of concurrent chunk writes */
+	READ_ID = 1,              /* placeholder Raft ID; the reader never votes */
 };
 
-/* A directory opened without a node. */
+/* A Raft log directory opened on a private event loop, without a running node. */
 struct offline {
 	uv_loop_t loop;
 	struct storage *storage;
 	struct raft_io *io;
-	char *why; /* OFFLINE_WHY_MAX bytes, the caller's */
+	char *why; /* caller's buffer of OFFLINE_ERRMSG_MAX bytes */
 	bool inited;
 	bool closed;
-	unsigned storing; /* chunks on their way */
-	bool synced;      /* their directory is */
-	enum status st;   /* first failure of the chunk disk */
-	int put;          /* outcome of storing the manifest; RAFT_BUSY: under way */
+	unsigned storing; /* chunk writes in flight */
+	bool synced;      /* the sync of the chunk directory has completed */
+	enum status st;   /* first chunk write or sync error */
+	int put;          /* result of the manifest write; RAFT_BUSY while in progress */
 };
 
 PRINTF(3, 4)
@@ -217,7 +217,8 @@ static bool take_little(struct cursor *c, uint64_t *ret)
 	return true;
 }
 
-/* An entry with a configuration, as libraft encodes it. It was checked when it was taken in. */
+/* Decode a libraft configuration entry into log->members. The entry was validated when it was
+ * appended. Returns false if it is malformed. */
 static bool note_change(struct offline_log *log, const struct raft_buffer *buf)
 {
 	struct cursor c = cursor_of(buf->base, buf->len);
@@ -256,7 +257,7 @@ static enum status apply_batch(const struct offline *o, uint64_t index,
 	struct buf result;
 	uint16_t n;
 
-	/* As a node does: what is no batch is skipped. */
+	/* Skip entries that are not command batches, as a running node does. */
 	if (cursor_bytes(&c, BATCH_FRAME_BYTES, &frame) != ST_OK || frame[0] != 1)
 		return ST_OK;
 	n = (uint16_t)(frame[2] << 8 | frame[3]);
@@ -302,7 +303,7 @@ static enum status apply_entries(const struct offline *o, uint64_t start,
 	return st;
 }
 
-/* Entries of one batch of the disk share one block of memory. */
+/* Free entries loaded by libraft. Entries of the same on-disk batch share one allocation. */
 static void free_entries(struct raft_entry *entries, size_t n)
 {
 	const void *batch = NULL;
@@ -379,7 +380,7 @@ enum status offline_read(const char *dir, struct store *s, struct offline_log *r
 	if (st == ST_OK)
 		st = load(&o, s, &log);
 	offline_close(&o);
-	/* What is left of the copy is no reason to refuse: the next look removes it. */
+	/* Failure to remove the copy is not an error: the next read removes it. */
 	if (copy_remove(copy) != ST_OK && st == ST_OK)
 		why[0] = '\0';
 	if (st == ST_OK)
@@ -418,7 +419,7 @@ static void chunk_read(void *arg, uint64_t tag, enum status st, uint8_t *bytes, 
 	(void)st;
 	(void)bytes;
 	(void)len;
-	assert(false); /* nothing is read here */
+	assert(false); /* creating a log never reads chunks */
 }
 
 static enum status store_chunks(struct offline *o, struct image *im)

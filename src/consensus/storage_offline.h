@@ -1,9 +1,10 @@
-/* A log's directory while no node runs on it: what it holds, and a new one for a new cluster.
+/* Offline access to a Raft log directory, while no node is using it: read an existing log, or
+ * create one for a new cluster.
  *
- * For operators: recovery from a lost majority, and restoring a backup. A log is never changed in
- * place: what is read is a copy, and what is written is a new directory. Entries that are stored
- * here and were perhaps never committed count as what they are: this node may have acknowledged
- * them, and the others, who knew better, are gone. */
+ * Used to recover from quorum loss and to restore backups. A log is never modified in place: reads
+ * use a copy, and writes create a new directory. Stored entries are applied even if they may never
+ * have been committed, because this node may have acknowledged them and the members that knew the
+ * outcome are lost. */
 #ifndef CONSENSUS_STORAGE_OFFLINE_H
 #define CONSENSUS_STORAGE_OFFLINE_H
 
@@ -16,39 +17,44 @@
 
 struct store;
 
-enum { OFFLINE_WHY_MAX = 1600 }; /* a path and a sentence */
+enum { OFFLINE_WHY_MAX = 1600 }; /* error buffer size; fits a path and one sentence */
 
+/* A member of the Raft configuration found by offline_log_read(). */
 struct offline_member {
-	uint64_t id; /* raft id */
+	uint64_t id; /* Raft server ID */
 	char name[NODE_NAME_MAX];
 	bool voter;
 };
 
-/* What a log's directory holds. */
+/* Summary of a Raft log directory, returned by offline_log_read(). */
 struct offline_log {
-	uint64_t term;           /* the newest that it knows */
-	uint64_t snapshot_index; /* 0: it has none. Up to here everything was committed */
-	uint64_t last_index;     /* of the last entry */
-	uint64_t commands;       /* in the entries behind the snapshot */
-	size_t n_members;        /* of the newest configuration in it */
+	uint64_t term;           /* latest persisted term */
+	uint64_t snapshot_index; /* last index in the snapshot (committed); 0 if none */
+	uint64_t last_index;     /* index of the last log entry */
+	uint64_t commands;       /* commands in the entries after the snapshot */
+	size_t n_members;        /* members in the latest configuration */
 	struct offline_member members[MEMBERS_MAX];
 };
 
-/* Read the log in dir, applying every entry to s, which is new. A copy is made beside it and
- * removed again. ST_CORRUPT: why names file, offset and rule. ST_NOT_FOUND: there is no log. */
+/* Load the snapshot and apply all entries of the Raft log in dir to the empty store s, and
+ * summarize the log in *ret. Works on a temporary copy next to dir.
+ *
+ * Returns ST_NOT_FOUND if there is no log, or ST_CORRUPT with the file, offset and failed check in
+ * errmsg. */
 CHECKED enum status offline_read(const char *dir, struct store *s, struct offline_log *ret,
                                  char why[OFFLINE_WHY_MAX]);
 
-/* How a new log begins. */
+/* Initial state of the single-voter Raft log that offline_log_create() writes. */
 struct offline_start {
-	uint64_t raft_id; /* of the only voter */
-	const char *name; /* its node name */
-	uint64_t term;    /* in which the log begins */
-	uint64_t index;   /* of its first configuration; behind all commands in the state */
+	uint64_t raft_id; /* Raft server ID of the only voter */
+	const char *name; /* node name of that voter */
+	uint64_t term;    /* initial term */
+	uint64_t index;   /* index of the first configuration; must exceed store_index() */
 };
 
-/* Make dir, and in it a log that begins with the state in s and a configuration of one voter.
- * Durable when it returns ST_OK; otherwise remove it with copy_remove(). */
+/* Create dir and write a new Raft log to it, with a snapshot of store s and a single-voter
+ * configuration. The log is durable once ST_OK is returned. On failure, errmsg gives the reason,
+ * and the caller must remove the incomplete directory with copy_remove(). */
 CHECKED enum status offline_write(const char *dir, struct store *s,
                                   const struct offline_start *start, char why[OFFLINE_WHY_MAX]);
 

@@ -1,20 +1,20 @@
-/* Randomized timeouts: when this node would stand for election, and what it may promise.
+/* Randomized election timeouts, which determine when this node starts an election and how long it
+ * can promise not to vote for another candidate.
  *
- * libraft draws a timeout between one and two election timeouts. The draw is replaced after
- * each call that made one, for take-overs that are punctual and do not split the votes:
+ * libraft picks a random value between one and two election timeouts. This module overrides every
+ * such value, to make failover prompt and to avoid split votes:
  *
- *  - a follower waits one election timeout, plus a share that grows with its rank among the
- *    voters other than its leader (so they stand up one after the other), plus a little chance;
- *  - a follower without a leader waits about half as long: there is nobody to be patient with;
- *  - a candidate asks for pre-votes again and again at short intervals: its first round is
- *    refused by everybody whose own timer still runs, and the take-over should follow soon
- *    after the last needed one has run out;
- *  - a candidate whose real election failed waits by rank, and then asks for pre-votes first:
- *    its term grows at most once for each majority that was ready to vote.
+ *  - A follower waits one election timeout, plus a delay that grows with its rank among the
+ *    voters other than the leader (so that they campaign one at a time), plus some jitter.
+ *  - A follower without a leader waits about half as long, as it expects no heartbeats.
+ *  - A candidate retries its pre-vote at short intervals. Voters reject it while their own
+ *    timers are running, and the election should follow soon after enough have expired.
+ *  - A candidate whose real election failed waits according to its rank and then returns to
+ *    pre-vote, so its term increases at most once per successful pre-vote.
  *
- * A follower of a leader has promised its votes away until its timer runs out: a running
- * timer is never shortened. The one exception: a promise to a process that is dead is void, so
- * its followers stand up at once, one after the other. */
+ * A follower promises its leader not to vote until its timer expires, so a running timer is never
+ * shortened. The only exception is a leader that is known to have exited: the promise is void, and
+ * the followers campaign immediately, in rank order. */
 #include <assert.h>
 
 #include "consensus/internal.h"
@@ -25,7 +25,7 @@ static unsigned *timeout_of(struct raft *r)
 	                                  : &r->follower_state.randomized_election_timeout;
 }
 
-/* How many voters come before this one, counting neither it nor its leader. */
+/* Return the number of voters, excluding leader, whose ID is lower than this node's. */
 static unsigned rank_of(const struct consensus *c, raft_id leader)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
@@ -46,7 +46,8 @@ static unsigned chance(struct consensus *c, unsigned max)
 	return (unsigned)prng_range(&c->prng, 0, max);
 }
 
-/* Base plus this node's share of spread, capped at the longest promise allowed. */
+/* Return an election timeout in milliseconds: base, plus a fraction of spread proportional to this
+ * node's rank, plus jitter. Capped at the longest time a follower may promise not to vote. */
 static unsigned ranked(struct consensus *c, unsigned base, unsigned spread, raft_id leader)
 {
 	size_t voters = voters_of(&c->raft.configuration);
@@ -59,15 +60,18 @@ static unsigned ranked(struct consensus *c, unsigned base, unsigned spread, raft
 	return ms < max ? ms : max;
 }
 
-/* The leader of this very term is dead. */
+/* Return true if this node is a follower and the leader of the current term is known to have
+ * exited. */
 static bool is_orphan(const struct consensus *c)
 {
 	return c->raft.state == RAFT_FOLLOWER && c->orphan_term == c->raft.current_term &&
 	       c->orphan_term != 0;
 }
 
-/* From now on: the first one at once, the others when it must have been elected. libraft begins
- * anew while entries are on their way to the disk: then it is asked again in a moment. */
+/* Return the election timeout to use after the leader has exited, relative to the start of the
+ * election timer. The first-ranked voter campaigns immediately, and each later one allows its
+ * predecessor enough time to win. libraft restarts the timer while entries are being persisted; the
+ * attempt is then repeated shortly afterward. */
 static unsigned succession(struct consensus *c)
 {
 	const int64_t waited_ms = inside_now_ms(c) - (int64_t)c->raft.election_timer_start;
@@ -111,7 +115,7 @@ void timer_after(struct consensus *c)
 	timeout = timeout_of(r);
 	if (r->state == RAFT_FOLLOWER)
 		leader = r->follower_state.current_leader.id;
-	/* A new draw of libraft's, or a leader that the old one was not ranked for. */
+	/* Recompute the timeout if libraft picked a new one, or if the leader changed or exited. */
 	if (*timeout != c->roll_ms || leader != c->leader_id || is_orphan(c) != c->roll_orphan) {
 		ms = draw(c);
 		if (leader != 0 && start_ms + ms < c->promised_ms)
@@ -146,7 +150,7 @@ void consensus_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t ter
 	inside_enter(c);
 	c->orphan_term = term;
 	c->orphan_leader = leader_id;
-	/* With a leader it would refuse its vote to all others. */
+	/* Clear the leader: libraft rejects vote requests while it has one. */
 	raft_free(r->follower_state.current_leader.address);
 	r->follower_state.current_leader.address = NULL;
 	r->follower_state.current_leader.id = 0;
@@ -162,7 +166,7 @@ void consensus_set_election(struct consensus *c, unsigned election_ms)
 		election_ms = max;
 	if (election_ms < c->config.election_ms)
 		election_ms = c->config.election_ms;
-	/* libraft triples this value, with a heartbeat of 15, as one of a test's. */
+	/* libraft treats 150 ms with a 15 ms heartbeat as a test setting and triples it. */
 	if (election_ms == 150)
 		election_ms++;
 	if (!c->started || c->closing || election_ms == c->raft.election_timeout)

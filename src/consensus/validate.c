@@ -1,37 +1,40 @@
-/* What libraft may see. It asserts, and aborts the process, on messages that decode well but
- * make no sense; and it does wrong things on a few that do make sense. Nothing is handed over
- * before it was looked at here. For each assert (libraft 0.22.1) that a message can reach:
+/* Validation of all input to libraft. libraft aborts the process on messages that are well-formed
+ * but inconsistent, and mishandles a few valid ones, so every message is checked here first. These
+ * are the assertions in libraft 0.22.1 that a message can reach:
  *
- *  where in libraft                          what it assumes               kept by
- *  recv_*.c                id > 0, address                                 validate_message()
- *  recv_append_entries.c   not leading in the sender's term                second_leader()
- *  recv_append_entries.c   entries of one batch, batch set                 wire_entries()
- *  recv_append_entries.c   last index >= what the message reaches          trim_known()
- *  recv_install_snapshot.c not leading in the sender's term                second_leader()
- *  recv_install_snapshot.c last index >= snapshot's when it is not needed  snapshot_fits()
- *  recv_request_vote_result.c  pre-vote not granted beyond the next term   check_vote_result()
- *  recv_request_vote_result.c  result in our term or ignored               check_vote_result()
- *  legacy.c, recvCb()      no conflict with a committed entry              conflicts()
- *  replication.c           previous term 0 with index 0 only               check_append()
- *  replication.c           entry terms not 0                               check_entry()
- *  replication.c           new entries follow the last one                 trim_known()
- *  replication.c           snapshot's index and term not 0                 check_snapshot()
- *  replication.c           state is follower while persisting              never a candidate then
- *  trail.c                 terms never fall                                check_entries()
- *  trail.c                 truncation within the log                       conflicts()
- *  membership.c            a change entry decodes                          check_entry()
- *  configuration.c         buffers long enough, ids not 0                  wire_configuration_ok()
- *  progress.c              rejected beyond what was matched                check_append_result()
- *  progress.c              last index below the rejected one               libraft amends it
- *  legacy.c                applied <= committed                            repair_commit()
- *  legacy.c                no install while a snapshot is taken            check_snapshot()
- *  uv_append.c             entries are multiples of 8 bytes                check_entry()
+ *  libraft file                Assumption                            Enforced by
+ *  recv_*.c                    ID > 0, address is set                validate_message()
+ *  recv_append_entries.c       not leader in the sender's term       is_second_leader()
+ *  recv_append_entries.c       entries share one non-NULL batch      wire_copy_entries()
+ *  recv_append_entries.c       last index >= message's last index    trim_compacted_entries()
+ *  recv_install_snapshot.c     not leader in the sender's term       is_second_leader()
+ *  recv_install_snapshot.c     log covers an unneeded snapshot       snapshot_matches_log()
+ *  recv_request_vote_result.c  granted pre-vote term <= next term    check_vote_result()
+ *  recv_request_vote_result.c  result is in our term, or ignored     check_vote_result()
+ *  legacy.c, recvCb()          no conflict with a committed entry    conflicts_with_committed()
+ *  replication.c               previous term is 0 only at index 0    check_append()
+ *  replication.c               entry terms are nonzero               check_entry()
+ *  replication.c               new entries follow the last one       trim_compacted_entries()
+ *  replication.c               snapshot index and term are nonzero   check_snapshot()
+ *  replication.c               state is follower while persisting    no campaign meanwhile
+ *  trail.c                     terms never decrease                  check_entries()
+ *  trail.c                     truncation is within the log          conflicts_with_committed()
+ *  membership.c                configuration entries decode          check_entry()
+ *  configuration.c             buffers long enough, IDs nonzero      wire_config_is_valid()
+ *  progress.c                  rejected index > match index          check_append_result()
+ *  progress.c                  last index < rejected index           corrected by libraft
+ *  legacy.c                    applied <= committed                  repair_commit()
+ *  legacy.c                    no install while taking a snapshot    check_snapshot()
+ *  uv_append.c                 entry sizes are multiples of 8        check_entry()
  *
- * Wrong without an assert: a change entry that is not the first of a message is recorded under
- * the first one's index (receive.c delivers it in a message of its own); a second snapshot
- * during an install leaks (check_snapshot()); vote results raise the term of a node that asked
- * for nothing (check_vote_result()); answers to a leader of an older term acknowledge an index
- * that was never set (late_answer() in outbox.c). */
+ * libraft bugs that trigger no assertion, and their workarounds:
+ *
+ *  - A configuration entry that is not first in its message is recorded under the index of the
+ *    first entry. receive.c delivers it in a separate message.
+ *  - A second snapshot received during an install is leaked. See check_snapshot().
+ *  - Unsolicited vote results increase the term. See check_vote_result().
+ *  - Replies to the leader of an older term acknowledge an uninitialized index. See
+ *    late_answer() in outbox.c. */
 #include <assert.h>
 #include <string.h>
 
@@ -43,7 +46,8 @@ static enum status refuse(struct consensus *c, raft_id from, const char *why)
 	return ST_INVALID;
 }
 
-/* At most one leader can be elected in a term: a second one is lying or lost its disk. */
+/* Return true if the sender claims to lead the current term, which already has a different leader.
+ * Raft elects at most one leader per term, so the sender is faulty or has lost its disk. */
 static bool second_leader(const struct consensus *c, raft_id from, raft_term term)
 {
 	raft_id leader = leader_of(c);
@@ -83,7 +87,8 @@ static const char *check_entries(const struct wire *w)
 	return NULL;
 }
 
-/* Does it contradict what is committed here? Whatever a sane leader sends agrees with it. */
+/* Return true if an AppendEntries message conflicts with a locally committed entry. A correct
+ * leader never sends such a message. */
 static bool conflicts(const struct consensus *c, const struct wire *w)
 {
 	const struct raft_append_entries *m = &w->message.append_entries;
@@ -103,8 +108,8 @@ static bool conflicts(const struct consensus *c, const struct wire *w)
 	return false;
 }
 
-/* Entries below our snapshot are committed and gone: libraft would take them for new ones.
- * Make the message begin at the snapshot instead. */
+/* Drop the entries of an AppendEntries message that the local snapshot already covers. They are
+ * committed and compacted, and libraft would mistake them for new entries. */
 static void trim_known(struct consensus *c, struct wire *w)
 {
 	struct raft_append_entries *m = &w->message.append_entries;
@@ -144,7 +149,7 @@ static enum status check_append(struct consensus *c, raft_id from, struct wire *
 	if (why != NULL)
 		return refuse(c, from, why);
 	if (m->term < c->raft.current_term)
-		return ST_OK; /* libraft says so to the sender */
+		return ST_OK; /* libraft tells the sender that its term is stale */
 	if (conflicts(c, w))
 		return refuse(c, from, "conflict with a committed entry");
 	trim_known(c, w);
@@ -171,7 +176,8 @@ static enum status check_append_result(struct consensus *c, raft_id from, struct
 		return refuse(c, from, "acknowledges entries that do not exist");
 	if (m->rejected == 0 || raft_match_index(&c->raft, from, &match) != 0)
 		return ST_OK;
-	/* From here on the sign of life counts, the rejection does not. */
+	/* A rejection that is cleared below is still delivered, as proof that the follower is
+	 * alive. */
 	if (m->rejected <= match) {
 		inside_trace(c, 1, "member %llu rejects entry %llu after it stored %llu", from,
 		             m->rejected, match);
@@ -199,8 +205,8 @@ static enum status check_vote(struct consensus *c, raft_id from, struct wire *w)
 		return refuse(c, from, "impossible log");
 	if (c->ops.votes_muted(c->ops.arg))
 		return ST_INVALID;
-	/* libraft repeats the flag in later terms; it counts only in the term after the one in
-	 * which our own leader said so. */
+	/* libraft keeps setting disrupt_leader in later terms. Honor it only in the term after the
+	 * one in which our leader announced a transfer to this candidate. */
 	if (m->disrupt_leader &&
 	    (m->pre_vote || c->grant.candidate != from || c->grant.term + 1 != m->term))
 		m->disrupt_leader = false;
@@ -217,14 +223,15 @@ static enum status check_vote_result(struct consensus *c, raft_id from, struct w
 	if (server_of(&c->raft.configuration, from) == NULL)
 		return refuse(c, from, "vote from outside of the configuration");
 	if (c->raft.state != RAFT_CANDIDATE)
-		return ST_INVALID; /* too late: nobody is asking any more */
+		return ST_INVALID; /* late result: the election has ended */
 	pre_vote = c->raft.candidate_state.in_pre_vote;
 	if (m->vote_granted && m->term > c->raft.current_term + (pre_vote ? 1 : 0))
 		return refuse(c, from, "a vote for a term that nobody asked about");
 	return ST_OK;
 }
 
-/* A snapshot that does not reach beyond what is committed here must agree with it. */
+/* Return false if a received snapshot ends at a locally committed log entry but has a different
+ * term than that entry. */
 static bool snapshot_fits(const struct consensus *c, const struct raft_install_snapshot *m)
 {
 	const struct raft_trail *t = &c->raft.trail;
@@ -249,7 +256,8 @@ static enum status check_snapshot(struct consensus *c, raft_id from, struct wire
 		return refuse(c, from, "a second leader in our term");
 	if (m->term >= c->raft.current_term && !snapshot_fits(c, m))
 		return refuse(c, from, "conflict with a committed entry");
-	/* Not lost for ever: the leader sends it again. A manifest is held back first. */
+	/* Dropping the snapshot is safe because the leader resends it. A manifest is held back
+	 * before it is installed. */
 	if (c->raft.legacy.snapshot_install || c->raft.snapshot.installing)
 		return ST_INVALID;
 	if (c->raft.legacy.snapshot_taking && c->fetch.installing)
@@ -267,7 +275,7 @@ static enum status check_timeout_now(struct consensus *c, raft_id from, struct w
 
 	if (m->term != c->raft.current_term || leader_of(c) != from)
 		return refuse(c, from, "told to take over by another than our leader");
-	/* A node that forgot its promises must not vote, not even for itself. */
+	/* A node that has forgotten its promises not to vote must not vote, even for itself. */
 	if (c->ops.votes_muted(c->ops.arg))
 		return ST_INVALID;
 	return ST_OK;
@@ -307,7 +315,8 @@ static raft_term wire_term(const struct wire *w)
 	}
 }
 
-/* A later term, a vote, or votes that end an election: libraft would wait for the disk. */
+/* Return true if the message could make libraft block on the disk to persist a term or vote: it has
+ * a higher term or is part of an election. */
 static bool needs_disk(const struct consensus *c, const struct wire *w)
 {
 	return w->kind == RAFT_REQUEST_VOTE || w->kind == RAFT_REQUEST_VOTE_RESULT ||
@@ -320,7 +329,7 @@ enum status validate_message(struct consensus *c, raft_id from, struct wire *w)
 		return refuse(c, from, "impossible sender");
 	if (wire_term(w) > TERM_MAX)
 		return refuse(c, from, "term beyond any cluster's life");
-	/* As if it were lost on its way: all of it is said again. */
+	/* Drop the message as if the network had lost it; Raft retries all of these. */
 	if (c->disk_hangs && needs_disk(c, w))
 		return ST_INVALID;
 	return checks[w->kind](c, from, w);

@@ -36,7 +36,7 @@ static void encode_append(struct buf *b, const struct raft_append_entries *m, un
 	for (i = first; i < first + n; i++) {
 		uint8_t *to = buf_extend(b, m->entries[i].buf.len);
 
-		/* libraft leaves a barrier's bytes as it found them in memory. */
+		/* libraft leaves the payload of a barrier uninitialized, so send zeros. */
 		if (to != NULL && m->entries[i].type == RAFT_BARRIER)
 			memset(to, 0, m->entries[i].buf.len);
 		else if (to != NULL && m->entries[i].buf.len > 0)
@@ -132,7 +132,7 @@ void wire_encode_hand_over(struct buf *b, const struct hand_over *h)
 	buf_u64(b, h->candidate);
 }
 
-/* libraft counts terms, indexes and ids in unsigned long long. */
+/* Read a big-endian u64 into an unsigned long long, libraft's type for terms, indexes and IDs. */
 static enum status get_word(struct cursor *c, unsigned long long *ret)
 {
 	uint64_t word;
@@ -455,7 +455,7 @@ err_conf:
 	return st;
 }
 
-/* libraft writes its configurations little-endian. */
+/* Read a little-endian u64, as used in libraft's configuration encoding. */
 static enum status get_little(struct cursor *c, uint64_t *ret)
 {
 	const uint8_t *bytes;
@@ -470,9 +470,10 @@ static enum status get_little(struct cursor *c, uint64_t *ret)
 	return ST_OK;
 }
 
+/* A server already parsed from a Raft configuration, kept to detect duplicates. */
 struct seen {
-	uint64_t id;         /* of an earlier server */
-	const char *address; /* of the same */
+	uint64_t id;
+	const char *address;
 };
 
 static bool server_ok(struct cursor *c, struct seen *seen, uint64_t n, bool *voter)
@@ -516,6 +517,6 @@ bool wire_configuration_ok(const uint8_t *bytes, size_t len)
 		if (!server_ok(&c, seen, i, &voter))
 			return false;
 	}
-	/* Padding to a multiple of eight follows. */
+	/* Only padding to a multiple of 8 bytes may remain. */
 	return voter && c.left < CONFIGURATION_WORD;
 }

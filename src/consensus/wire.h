@@ -1,19 +1,19 @@
-/* Bytes of the messages between members' consensus modules, version 1. Pure.
+/* Wire format of the Raft messages between members, version 1. Performs no I/O.
  *
- *   u8 version, u8 kind, then by kind (integers big-endian):
- *   1 append entries     u64 term, u64 previous index, u64 previous term, u64 commit, u32 n,
- *                        n times (u64 term, u8 type, u32 length), all payloads
- *   2 append result      u64 term, u64 rejected, u64 last index, u16 features, u16 capacity
- *   3 request vote       u64 term, u64 candidate, u64 last index, u64 last term, u8 flags
- *   4 vote result        u64 term, u8 flags, u16 features, u16 capacity
- *   5 install snapshot   u64 term, u64 last index, u64 last term, u64 configuration index,
- *                        u8 n, n times (u64 id, text16 address, u8 role), u32 length, data
- *   6 timeout now        u64 term, u64 last index, u64 last term
- *   7 hand-over          u64 term, u64 candidate: the sender leads in term and gives its
- *                        leadership to candidate
+ * A message is a u8 version, a u8 kind and the fields below. Integers are big-endian.
  *
- * Sizes are checked before anything is allocated; whether the content makes sense is asked in
- * validate.c. */
+ *   1 append entries    u64 term, u64 previous index, u64 previous term, u64 commit, u32 n,
+ *                       n times (u64 term, u8 type, u32 length), all payloads
+ *   2 append result     u64 term, u64 rejected, u64 last index, u16 features, u16 capacity
+ *   3 request vote      u64 term, u64 candidate, u64 last index, u64 last term, u8 flags
+ *   4 vote result       u64 term, u8 flags, u16 features, u16 capacity
+ *   5 install snapshot  u64 term, u64 last index, u64 last term, u64 configuration index,
+ *                       u8 n, n times (u64 id, text16 address, u8 role), u32 length, data
+ *   6 timeout now       u64 term, u64 last index, u64 last term
+ *   7 leader transfer   u64 term, u64 candidate; the sender is the leader of term and is
+ *                       transferring leadership to candidate
+ *
+ * Sizes are checked before anything is allocated. Semantic checks are in validate.c. */
 #ifndef CONSENSUS_WIRE_H
 #define CONSENSUS_WIRE_H
 
@@ -31,64 +31,75 @@ enum {
 	WIRE_ENTRY_HEAD = 13, /* u64 term, u8 type, u32 length */
 };
 
-/* A leader's word that it gives up its leadership of a term to one member. */
+/* Message in which the leader announces that it is transferring leadership to another member. */
 struct hand_over {
-	raft_term term;    /* in which the sender leads */
-	raft_id candidate; /* who may start an election now */
+	raft_term term;    /* the leader's current term */
+	raft_id candidate; /* transfer target, which may start an election immediately */
 };
 
-/* A decoded message. Entries stay in the caller's bytes until wire_entries(); a snapshot's
- * data and configuration are copied by wire_snapshot(). */
+/* A decoded Raft message. Log entries and snapshot contents point into the input buffer; copy them
+ * with wire_copy_entries() or wire_copy_snapshot(). */
 struct wire {
-	unsigned kind;               /* raft's message type, or WIRE_HAND_OVER */
-	struct raft_message message; /* without entries, configuration and snapshot data */
-	struct hand_over hand_over;  /* WIRE_HAND_OVER */
-	const uint8_t *heads;        /* append entries: the entries' heads */
-	const uint8_t *payload;      /* append entries: the entries' bytes */
-	uint32_t n;                  /* entries, or servers of the snapshot's configuration */
-	struct cursor servers;       /* install snapshot: the configuration */
-	const uint8_t *data;         /* install snapshot: the state */
-	size_t data_len;             /* bytes of data */
+	unsigned kind;               /* libraft message type, or WIRE_LEADER_TRANSFER */
+	struct raft_message message; /* excludes entries, configuration and snapshot data */
+	struct hand_over hand_over;  /* WIRE_LEADER_TRANSFER only */
+	const uint8_t *heads;        /* AppendEntries: array of n entry headers */
+	const uint8_t *payload;      /* AppendEntries: concatenated entry payloads */
+	uint32_t n;                  /* number of entries, or of servers in the snapshot configuration */
+	struct cursor servers;       /* InstallSnapshot: encoded configuration */
+	const uint8_t *data;         /* InstallSnapshot: snapshot manifest */
+	size_t data_len;             /* length of data in bytes */
 };
 
-/* One entry, still in the message's bytes. */
+/* One log entry of an AppendEntries message. The payload points into the message buffer. */
 struct wire_entry {
-	raft_term term;       /* of its creation */
-	unsigned type;        /* raft's entry type */
+	raft_term term;       /* term in which the entry was created */
+	unsigned type;        /* libraft entry type */
 	const uint8_t *bytes; /* payload */
-	size_t len;           /* of payload */
+	size_t len;           /* payload length in bytes */
 };
 
-/* Walks a message's entries. */
+/* Iterator over the log entries of a decoded AppendEntries message. */
 struct wire_walk {
 	const struct wire *wire;
-	uint32_t at;   /* next entry */
-	size_t offset; /* of its payload */
+	uint32_t at;   /* position of the next entry in the message */
+	size_t offset; /* byte offset of the next entry's payload */
 };
 
-/* Encode a message; of append entries those in [first, first + n). */
+/* Append an encoded Raft message to b. For AppendEntries, only the entries in [first, first + n)
+ * are included; other types ignore first and n. */
 void wire_encode(struct buf *b, const struct raft_message *message, unsigned first, unsigned n);
+
+/* Append an encoded leadership transfer announcement to b. */
 void wire_encode_hand_over(struct buf *b, const struct hand_over *h);
 
-/* Read a message. Borrows bytes for the life of ret. ST_MALFORMED, ST_LIMIT, ST_UNSUPPORTED. */
+/* Decode a Raft message. *ret points into bytes, which must outlive it. Returns ST_MALFORMED for an
+ * invalid encoding, ST_LIMIT if a size limit is exceeded, or ST_UNSUPPORTED for an unknown version
+ * or kind. */
 CHECKED enum status wire_decode(const uint8_t *bytes, size_t len, struct wire *ret);
 
-/* The entries one after the other; false at the end. */
+/* Return an iterator positioned at the first log entry of the AppendEntries message w. */
 struct wire_walk wire_walk(const struct wire *w);
+
+/* Store the next log entry in *ret and advance the iterator. Returns false if no entries remain. */
 bool wire_next(struct wire_walk *walk, struct wire_entry *ret);
 
-/* Copy the next n entries into memory of libraft's allocator, as one batch. */
+/* Copy the next n log entries into one libraft batch and advance the iterator. n must be positive
+ * and at most the number remaining. The caller owns the array *ret and its batch, both allocated
+ * with raft_malloc(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status wire_entries(struct wire_walk *walk, unsigned n, struct raft_entry **ret);
 
-/* True when the snapshot's configuration has unique ids and addresses, known roles and a
- * voter. */
+/* Return true if the configuration in an InstallSnapshot message has unique IDs and addresses,
+ * known roles and at least one voter. */
 bool wire_servers_ok(const struct wire *w);
 
-/* Copy the snapshot's configuration and data into memory of libraft's allocator. */
+/* Copy an InstallSnapshot message to *ret, allocating its configuration and data with libraft's
+ * allocator. The caller owns both. Returns ST_NOMEM, or ST_MALFORMED if the configuration is
+ * invalid. */
 CHECKED enum status wire_snapshot(const struct wire *w, struct raft_install_snapshot *ret);
 
-/* True when bytes are a configuration as libraft encodes it: version, unique ids and
- * addresses, known roles, at least one voter. */
+/* Return true if bytes is a valid Raft configuration in libraft's encoding, with a known format
+ * version, unique IDs and addresses, known roles and at least one voter. */
 bool wire_configuration_ok(const uint8_t *bytes, size_t len);
 
 #endif

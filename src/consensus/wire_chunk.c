@@ -22,7 +22,7 @@ static void put_name(struct buf *b, unsigned kind, const struct chunk_name *name
 	buf_u64(b, name->checksum);
 }
 
-/* Behind version and kind. */
+/* Skip the version and kind bytes, and decode the chunk name that follows. */
 static enum status get_name(struct cursor *c, struct chunk_name *ret)
 {
 	const uint8_t *head;

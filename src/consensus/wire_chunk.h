@@ -1,10 +1,12 @@
-/* Bytes of the three messages about chunks of the state between members. Pure.
+/* Wire format of the messages that transfer snapshot chunks between members. Performs no I/O.
  *
- *   u8 version, u8 kind (as in wire.h), then
- *   8 want   u16 chunk, u64 changed, u64 checksum, u64 offset, u32 length
- *   9 block  u16 chunk, u64 changed, u64 checksum, u64 offset, u64 bytes of the whole chunk,
- *            bytes to the end; a whole of 0 bytes: this version is not (any more) here
- *   10 bad   u16 chunk, u64 changed, u64 checksum: what you sent of it does not fit its name */
+ * A message is a u8 version and a u8 kind, as in wire.h, followed by:
+ *
+ *    8 request  u16 chunk, u64 changed, u64 checksum, u64 offset, u32 length
+ *    9 block    u16 chunk, u64 changed, u64 checksum, u64 offset, u64 total chunk size, data;
+ *               a total size of 0 means that the sender does not have this chunk version
+ *   10 corrupt  u16 chunk, u64 changed, u64 checksum; reports that the data received for the
+ *               chunk does not match these values */
 #ifndef CONSENSUS_WIRE_CHUNK_H
 #define CONSENSUS_WIRE_CHUNK_H
 
@@ -14,32 +16,45 @@
 
 enum { WIRE_WANT = 8, WIRE_BLOCK = 9, WIRE_BAD = 10 };
 
-/* A member asks for part of a chunk. */
+/* Request to another member for a byte range of a snapshot chunk. */
 struct chunk_want {
 	struct chunk_name name;
-	uint64_t offset; /* of the first byte wanted */
-	uint32_t len;    /* bytes wanted, 1 to BLOCK_MAX; fewer at the end of the chunk */
+	uint64_t offset; /* byte offset within the chunk */
+	uint32_t len;    /* bytes requested, 1 to BLOCK_MAX; fewer are returned at the end */
 };
 
-/* Part of a chunk. */
+/* A byte range of a snapshot chunk, sent in reply to a struct chunk_request. */
 struct chunk_block {
 	struct chunk_name name;
-	uint64_t offset;      /* of the first byte */
-	uint64_t total;       /* bytes of the whole chunk; 0: it is not here */
-	const uint8_t *bytes; /* decode: points into the message */
-	size_t len;           /* of bytes */
+	uint64_t offset;      /* byte offset within the chunk */
+	uint64_t total;       /* chunk size in bytes; 0 if the sender does not have the chunk */
+	const uint8_t *bytes; /* data; points into the message after decoding */
+	size_t len;           /* data length in bytes */
 };
 
-/* True when the message is one of these. */
+/* Return true if the encoded message is a snapshot chunk request, block or corruption report.
+ * Checks only the version and kind. */
 bool wire_is_chunk(const uint8_t *bytes, size_t len);
 
+/* Append an encoded request for part of a snapshot chunk to b. */
 void wire_encode_want(struct buf *b, const struct chunk_want *want);
+
+/* Append an encoded block of a snapshot chunk to b. block->len must not exceed BLOCK_MAX. */
 void wire_encode_block(struct buf *b, const struct chunk_block *block);
+
+/* Append to b a report that the named snapshot chunk failed verification after it was received. */
 void wire_encode_bad(struct buf *b, const struct chunk_name *name);
 
-/* ST_MALFORMED: cut short, too long, or a part that the chunk does not have. */
+/* Decode a request for part of a snapshot chunk. Returns ST_MALFORMED if the message is truncated
+ * or too long, or if the range is invalid. */
 CHECKED enum status wire_decode_want(const uint8_t *bytes, size_t len, struct chunk_want *ret);
+
+/* Decode a block of a snapshot chunk. ret->bytes points into the input. Returns ST_MALFORMED if the
+ * message is truncated or too long, or if the range lies outside the chunk. */
 CHECKED enum status wire_decode_block(const uint8_t *bytes, size_t len, struct chunk_block *ret);
+
+/* Decode a corruption report into the name of the affected snapshot chunk. Returns ST_MALFORMED if
+ * the message length or chunk number is invalid. */
 CHECKED enum status wire_decode_bad(const uint8_t *bytes, size_t len, struct chunk_name *ret);
 
 #endif

@@ -1,4 +1,5 @@
-/* The asking side of the control socket: one request, one reply, one deadline. */
+/* Blocking client for the control socket. Sends one request and reads its reply, under a single
+ * deadline. */
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
@@ -18,7 +19,8 @@ static int64_t now_ms(void)
 	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
 }
 
-/* Wait for events until the deadline. */
+/* Wait until fd is ready for the given poll events. Returns ST_TIMEOUT at the monotonic
+ * deadline. */
 static enum status wait_for(int fd, short events, int64_t deadline_ms)
 {
 	struct pollfd p = {.fd = fd, .events = events};
@@ -49,7 +51,8 @@ static enum status connect_status(int error)
 	}
 }
 
-/* Connect; a full backlog (EAGAIN) is a busy node: try again until the deadline. */
+/* Connect to the control socket and store the descriptor in *ret. EAGAIN means that the node is
+ * busy and its backlog is full, so retry until the deadline. */
 static enum status dial(const struct sockaddr_un *sa, int64_t deadline_ms, int *ret)
 {
 	const struct timespec pause = {.tv_nsec = 10 * 1000000L};

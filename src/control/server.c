@@ -1,5 +1,5 @@
-/* The serving side of the control socket: one client is one connection with at most one
- * request under way; what it sends meanwhile is kept, up to CONTROL_REQUEST_MAX. */
+/* Control socket server. Each connection has at most one request in progress; further input is
+ * buffered, up to CONTROL_REQUEST_MAX bytes. */
 #include "control/server.h"
 
 #include <assert.h>
@@ -19,30 +19,31 @@
 
 enum { READ_CHUNK = 16384 };
 
+/* One connection to the control socket. */
 struct client {
-	uv_pipe_t pipe;          /* must be first: handles are told apart by their data */
+	uv_pipe_t pipe;          /* must be first; handles are identified by their data field */
 	uv_write_t write;        /* at most one reply is being written */
-	struct place place;      /* kept while it waits for a reply */
-	struct control *control; /* owner */
+	struct place place;      /* protected from eviction while a request is pending */
+	struct control *control; /* owning server */
 	struct buf in;           /* the frame being received */
 	struct buf out;          /* the reply being written */
-	uint64_t request;        /* waits for its reply; 0: none */
+	uint64_t request;        /* ID of the pending request, or 0 */
 	bool closing;
 };
 
 struct control {
 	struct uv_loop_s *loop;
-	struct listener *listener; /* NULL: it takes no new clients */
+	struct listener *listener; /* NULL once the server stops accepting */
 	struct places *places;
 	struct control_ops ops;
 	uint64_t last_request;
-	int dir;                 /* keeps /proc/self/fd/N alive; -1 */
-	struct sockaddr_un path; /* as bound; empty: another one's */
+	int dir;                 /* keeps a /proc/self/fd/N address valid; -1 if unused */
+	struct sockaddr_un path; /* bound address; empty if another server owns the socket */
 	unsigned open_handles;   /* listener and clients not yet closed */
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	char chunk[READ_CHUNK]; /* what libuv reads into; copied at once */
+	char chunk[READ_CHUNK]; /* shared libuv read buffer; copied after each read */
 };
 
 static void maybe_closed(struct control *c)
@@ -81,7 +82,8 @@ static void client_close(struct client *k)
 	uv_close((uv_handle_t *)&k->pipe, client_closed_cb);
 }
 
-/* A sign of life: only who waits for a reply keeps its place whatever it does. */
+/* Record activity on a connection. It is exempt from eviction and the idle timeout only while it
+ * has a pending request. */
 static void client_lives(struct client *k)
 {
 	places_move(k->control->places, &k->place, k->request == 0 ? PLACE_IDLE : PLACE_KEPT,
@@ -138,7 +140,7 @@ static void refuse(struct client *k, enum status st)
 	send_said(k, &said);
 }
 
-/* Hand over the next whole request, when there is one and none is under way. */
+/* Dispatch the next complete request in the input buffer, unless one is still in progress. */
 static void on_frames(struct client *k)
 {
 	struct control *c = k->control;
@@ -154,7 +156,7 @@ static void on_frames(struct client *k)
 	if (st == ST_OK)
 		st = control_ask_decode(k->in.base, len, &ask);
 	if (st != ST_OK) {
-		/* What follows a frame that cannot be read cannot be read either. */
+		/* Framing is lost after an invalid frame, so discard the remaining input. */
 		buf_reset(&k->in);
 		refuse(k, st);
 		return;
@@ -222,7 +224,7 @@ static void on_leave(void *arg, struct place *place)
 	client_close(CONTAINER_OF(place, struct client, place));
 }
 
-/* True when a living process accepts on the address. */
+/* Return true if a process is listening on the Unix socket address. */
 static bool answers(const struct sockaddr_un *sa)
 {
 	const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -234,7 +236,8 @@ static bool answers(const struct sockaddr_un *sa)
 	return yes;
 }
 
-/* A listening socket at the address, mode 0600 from its first moment; -1 with errno. */
+/* Create a listening socket at sa, setting mode 0600 before it is bound. Returns the descriptor, or
+ * -1 with errno set. */
 static int listen_socket(const struct sockaddr_un *sa)
 {
 	const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -253,7 +256,7 @@ static int listen_socket(const struct sockaddr_un *sa)
 	return -1;
 }
 
-/* Accept on a listening socket. Takes it on success. */
+/* Start accepting connections on the listening socket fd. Takes ownership of fd on success. */
 static enum status adopt(struct control *c, struct uv_loop_s *loop, int fd)
 {
 	const struct places_limits limits = {CONTROL_CLIENTS_MAX, CONTROL_CLIENTS_MAX,
@@ -391,7 +394,7 @@ void control_close(struct control *c, void (*closed_cb)(void *arg), void *arg)
 	c->closing = true;
 	c->closed_cb = closed_cb;
 	c->closed_arg = arg;
-	/* A shared one has no name of its own. */
+	/* A server created by control_server_share() does not own the socket file. */
 	if (c->path.sun_path[0] != '\0')
 		(void)unlink(c->path.sun_path);
 	while ((place = places_next(c->places, &at)) != NULL)

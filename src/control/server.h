@@ -1,13 +1,14 @@
-/* The operator's endpoint: a Unix domain stream socket in the data directory.
+/* Control socket: the administrative endpoint of a node, a Unix domain stream socket in its data
+ * directory.
  *
- * `erlmcp eval`, `status`, `stop` and erlmcp-admin ask the running node here. A request is a
- * verb and text arguments; the reply is an exit code with what to print on standard output and
- * on standard error. Whoever may open the socket (mode 0600: the node's user, and root) may do
- * everything. Frames: wire.h.
+ * `erlmcp eval`, `status`, `stop` and erlmcp-admin use it to reach the running node. A request is a
+ * command with string arguments; the reply is an exit code and the text for stdout and stderr. Any
+ * process that can open the socket (mode 0600: the node's user and root) has full access. See
+ * wire.h for the frame format.
  *
- * The server lives on the node's loop and never blocks it; the client is a plain blocking call
- * with a deadline, for programs. A data directory whose path is too long for a socket address
- * is reached through /proc/self/fd. */
+ * The server runs on the node's event loop and never blocks it. The client is a blocking call with
+ * a deadline, for command-line tools. A data directory whose path is too long for a socket address
+ * is accessed through /proc/self/fd. */
 #ifndef CONTROL_SERVER_H
 #define CONTROL_SERVER_H
 
@@ -21,75 +22,96 @@ struct uv_loop_s;
 struct control;
 
 enum {
-	CONTROL_CLIENTS_MAX = 32,          /* people and scripts at one node */
-	CONTROL_IDLE_MS = 10000,           /* a client that asks nothing for this long is closed */
-	CONTROL_REQUEST_MAX = 1024 * 1024, /* an expression of a megabyte is no expression */
-	CONTROL_REPLY_MAX = 64 * 1024 * 1024, /* larger answers are cut off with an error */
+	CONTROL_CLIENTS_MAX = 32,          /* concurrent client connections per node */
+	CONTROL_IDLE_MS = 10000,           /* idle timeout for clients with no pending request */
+	CONTROL_REQUEST_MAX = 1024 * 1024, /* bytes; ample for any eval expression */
+	/* bytes; a larger reply is replaced by an error */
+	CONTROL_REPLY_MAX = 64 * 1024 * 1024,
 	CONTROL_ARGS_MAX = 64,
 	CONTROL_VERB_MAX = 64,
 };
 
-/* Name of the socket in the data directory. */
+/* File name of the control socket in the data directory. */
 #define CONTROL_SOCKET "control.sock"
 
+/* Callbacks of a control socket server, invoked on its event loop. */
 struct control_ops {
 	void *arg;
-	/* Answer it exactly once with control_reply(), now or later. Texts live during the call. */
+	/* Called for each request. Reply exactly once with control_reply(), immediately or later.
+	 * The strings are valid only during the callback. */
 	void (*request)(void *arg, uint64_t id, const char *verb, const char *const *args,
 	                size_t n_args);
-	/* The asker of request id went away unanswered; its reply will be dropped. May be NULL. */
+	/* Called if the client disconnects while request id is pending. The reply will be
+	 * discarded. May be NULL. */
 	void (*gone)(void *arg, uint64_t id);
 };
 
-/* Listen on data_dir/control.sock. Copies ops. A socket file that nobody answers is replaced.
- * ST_EXISTS: a living node answers there; ST_IO; ST_NOMEM: why then says it in words. */
+/* Start a server on data_dir/control.sock, replacing any stale socket file. Copies ops. On failure,
+ * writes a message to errmsg and returns ST_EXISTS (another node is listening on the socket), ST_IO
+ * or ST_NOMEM. */
 CHECKED enum status control_open(struct uv_loop_s *loop, const char *data_dir,
                                  const struct control_ops *ops, struct control **ret, char *why,
                                  size_t why_cap);
 
-/* A second one for the same socket, on another loop that turns while the first one's does not. In
- * the loop's thread; `of` is left alone meanwhile. Copies ops. ST_IO, ST_NOMEM. */
+/* Create a second server that accepts connections from primary's socket on another event loop, for
+ * use while primary's loop is not running. Call on the thread of loop; primary must not be used
+ * concurrently. Copies ops. Returns ST_OK, ST_IO or ST_NOMEM. */
 CHECKED enum status control_share(const struct control *of, struct uv_loop_s *loop,
                                   const struct control_ops *ops, struct control **ret);
 
-/* Take no new clients: they wait for whoever else listens. */
+/* Stop accepting connections but keep existing ones. New clients wait for another server that
+ * shares the socket. */
 void control_leave(struct control *c);
-/* How many there are. */
+/* Return the number of clients connected to the control server. */
 size_t control_clients(const struct control *c);
 
-/* Stop listening, send nothing more, remove the socket; closed_cb when all handles are closed;
- * then control_free(). */
+/* Stop listening, disconnect all clients without sending pending replies, and remove the socket
+ * file if this server created it. Calls closed_cb once all handles are closed; then call
+ * control_server_free(). */
 void control_close(struct control *c, void (*closed_cb)(void *arg), void *arg);
+
+/* Free a server after control_server_close() has completed. Accepts NULL. */
 void control_free(struct control *c);
 
-/* Answer request id. Copies. No effect when its asker is gone. */
+/* Reply to request id with an exit code and text for the client's stdout and stderr. The buffers
+ * are copied and may be NULL. Does nothing if the client has disconnected. */
 void control_reply(struct control *c, uint64_t id, int exit_code, const struct buf *out,
                    const struct buf *err);
 
-/* The same with texts; NULL is empty. */
+/* Like control_reply(), but takes the stdout and stderr text as C strings. NULL is treated as
+ * empty. */
 void control_reply_text(struct control *c, uint64_t id, int exit_code, const char *out,
                         const char *err);
 
-/* ---- the asking side ---- */
+/* --- Client ---------------------------------------------------------------------------------- */
 
+/* A command for control_call() to send to the node that runs in data_dir. */
 struct control_request {
 	const char *data_dir;
 	const char *verb;
 	const char *const *args;
 	size_t n_args;
-	int timeout_ms; /* for everything together */
+	int timeout_ms; /* total time to connect, send and receive */
 };
 
+/* Result of control_call(): the command's exit code and its stdout and stderr text. */
 struct control_answer {
 	int exit_code;
 	struct buf out;
 	struct buf err;
 };
 
-/* Ask and wait. On success the caller closes ret->out and ret->err.
- * ST_NOT_FOUND: no socket there; ST_REFUSED: nobody answers it, or not to this user;
- * ST_TIMEOUT: the node does not answer in time; ST_CLOSED: it hung up; ST_MALFORMED,
- * ST_UNSUPPORTED: it is something else; ST_INVALID: more than a request may hold; ST_IO. */
+/* Send a request to a node's control socket and block until it replies. On success, the caller must
+ * release ret->out and ret->err with buf_close(). Errors:
+ *
+ *   ST_NOT_FOUND    the socket does not exist
+ *   ST_REFUSED      no process is listening, or permission was denied
+ *   ST_TIMEOUT      the node did not reply in time
+ *   ST_CLOSED       the node closed the connection
+ *   ST_MALFORMED    the reply is invalid
+ *   ST_UNSUPPORTED  the reply uses another protocol version
+ *   ST_INVALID      the request exceeds a size limit
+ *   ST_IO           a system call failed */
 CHECKED enum status control_call(const struct control_request *request, struct control_answer *ret);
 
 #endif

@@ -25,7 +25,7 @@ enum status control_frame_length(const uint8_t *bytes, size_t len, size_t max, s
 	return ST_OK;
 }
 
-/* Write the length in front of what was encoded since start. */
+/* Fill in the length prefix of the frame that begins at offset start in b. */
 static void finish(struct buf *b, size_t start)
 {
 	const size_t rest = b->len - start - CONTROL_HEAD;
@@ -136,7 +136,7 @@ enum status control_ask_decode(const uint8_t *frame, size_t len, struct control_
 	if (count > CONTROL_ARGS_MAX)
 		return ST_LIMIT;
 	a.n_args = count;
-	/* Each argument's four bytes of length pay for its NUL. */
+	/* Each argument drops a 4-byte length prefix, which leaves space for its NUL. */
 	a.text = malloc(c.left + 1);
 	if (a.text == NULL)
 		return ST_NOMEM;

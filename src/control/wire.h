@@ -1,9 +1,9 @@
-/* Frames of the control socket, version 1, big-endian:
+/* Frame format of the control socket, version 1. Integers are big-endian.
  *
- *   u32 length of what follows
- *   u8  version, u8 type
- *   REQUEST: u16 length and verb, u16 count, then each argument: u32 length and text
- *   REPLY:   u8 exit code, u32 length and output, u32 length and error output
+ *   u32 length of the rest of the frame
+ *   u8 version, u8 type
+ *   REQUEST: u16 length and command, u16 count, then per argument: u32 length and text
+ *   REPLY:   u8 exit code, u32 length and stdout text, u32 length and stderr text
  *
  * Documented in doc/protocol/control-socket.md. */
 #ifndef CONTROL_WIRE_H
@@ -20,35 +20,48 @@
 enum { CONTROL_VERSION = 1, CONTROL_HEAD = 4 };
 enum control_type { CONTROL_REQUEST = 1, CONTROL_REPLY = 2 };
 
+/* A decoded control socket request: a command and its string arguments. */
 struct control_ask {
 	char verb[CONTROL_VERB_MAX];
 	size_t n_args;
-	char *args[CONTROL_ARGS_MAX]; /* into text */
-	char *text;                   /* owned: release with control_ask_close() */
+	char *args[CONTROL_ARGS_MAX]; /* pointers into arg_storage */
+	char *text;                   /* owned; release with control_request_frame_close() */
 };
 
+/* A control socket reply: an exit code and borrowed stdout and stderr text. */
 struct control_said {
 	int exit_code;
-	const uint8_t *out; /* into the frame */
+	const uint8_t *out; /* points into the frame after decoding */
 	size_t out_len;
-	const uint8_t *err; /* into the frame */
+	const uint8_t *err; /* points into the frame after decoding */
 	size_t err_len;
 };
 
-/* Length of the whole frame at the start of bytes, head included. ST_AGAIN: not all there yet;
- * ST_LIMIT: longer than max. */
+/* Store in *ret the length of the first frame in bytes, including its length prefix. Returns
+ * ST_AGAIN if the frame is incomplete, or ST_LIMIT if it is longer than max. */
 CHECKED enum status control_frame_length(const uint8_t *bytes, size_t len, size_t max, size_t *ret);
 
+/* Append a request frame to b. n_args must not exceed CONTROL_ARGS_MAX. */
 void control_ask_encode(struct buf *b, const char *verb, const char *const *args, size_t n_args);
+
+/* Append a reply frame to b. Errors are reported by buf_status(). */
 void control_said_encode(struct buf *b, const struct control_said *said);
 
-/* Decode one whole frame. ST_MALFORMED, ST_LIMIT, ST_NOMEM, ST_UNSUPPORTED (another version). */
+/* Decode one complete request frame. On success, release *ret with control_request_frame_close().
+ * Fails with ST_MALFORMED, ST_LIMIT, ST_NOMEM, or ST_UNSUPPORTED for another protocol version. */
 CHECKED enum status control_ask_decode(const uint8_t *frame, size_t len, struct control_ask *ret);
+
+/* Decode one complete reply frame. *ret points into frame. Fails with ST_MALFORMED, or
+ * ST_UNSUPPORTED for another protocol version. */
 CHECKED enum status control_said_decode(const uint8_t *frame, size_t len, struct control_said *ret);
+
+/* Free the argument strings of a decoded request. */
 void control_ask_close(struct control_ask *a);
 
-/* The socket's address. When the path is too long for one, *ret_dir is a descriptor of the
- * directory that must stay open while the address is used; else -1. ST_NOT_FOUND, ST_IO. */
+/* Build the address of the control socket in data_dir. If the path is too long for sockaddr_un, the
+ * address goes through /proc/self/fd, and *ret_dir_fd is a directory descriptor that the caller
+ * must keep open while using the address; otherwise it is -1. Returns ST_NOT_FOUND or ST_IO if the
+ * directory cannot be opened. */
 CHECKED enum status control_address(const char *data_dir, struct sockaddr_un *ret, int *ret_dir);
 
 #endif

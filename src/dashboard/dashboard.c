@@ -9,14 +9,14 @@
 #include "frontend/probes.h"
 #include "gateway/gateway.h"
 
-enum { TEXT_MAX = 4 << 20 }; /* as long as any page of the node */
+enum { TEXT_MAX = 4 << 20 }; /* bytes; fits any status page of the node */
 
-/* Somebody who looks. */
+/* A browser connected to the dashboard's event stream. */
 struct viewer {
 	struct frontend_client client;
-	struct queue link; /* in the live's */
-	uint64_t from;     /* the recorder's line that he has not seen; 0: he has seen nothing */
-	bool slow;         /* what he was sent is not taken yet */
+	struct queue link; /* entry in dashboard.viewers */
+	uint64_t from;     /* next flight recorder line to send; 0 before the first update */
+	bool slow;         /* earlier output has not drained yet */
 };
 
 struct live {
@@ -24,8 +24,8 @@ struct live {
 	struct queue viewers;
 	unsigned n_viewers;
 	struct frontend_ask ask;
-	uint64_t from;    /* that it is about */
-	int64_t whole_us; /* when all was asked for last */
+	uint64_t from;    /* viewer cursor that the current query was made for */
+	int64_t whole_us; /* time of the last periodic full status query */
 };
 
 struct live *live_new(void)
@@ -43,9 +43,9 @@ void live_free(struct live *l)
 	free(l);
 }
 
-/* --- Who may look --------------------------------------------------------------------------- */
+/* --- Access control -------------------------------------------------------------------------- */
 
-/* Nothing from elsewhere, nothing in it that was not here when it was built, in nobody's frame. */
+/* Response headers that forbid cross-origin resources, inline scripts and styles, and framing. */
 static const struct http_field shut[] = {
     {"Content-Security-Policy",
      "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; "
@@ -99,9 +99,10 @@ static bool may_look(struct frontend *f, uint64_t connection, const struct http_
 	return false;
 }
 
-/* --- Files ---------------------------------------------------------------------------------- */
+/* --- Static files ---------------------------------------------------------------------------- */
 
-/* What MCP clients find here changes seldom: the page asks for it, and is not told. */
+/* Respond with the MCP catalog as JSON. It rarely changes, so the page fetches it instead of
+ * receiving it on the event stream. */
 static void tell_offers(struct frontend *f, uint64_t connection)
 {
 	struct http_answer a = {.code = 200, .type = "application/json", .fields = shut};
@@ -143,9 +144,10 @@ void live_file(struct frontend *f, uint64_t connection, const struct http_reques
 	frontend_answer(f, connection, &a);
 }
 
-/* --- Events --------------------------------------------------------------------------------- */
+/* --- Event stream ---------------------------------------------------------------------------- */
 
-/* One event for all who have seen as much; each of its lines is one of JSON. */
+/* Send lines, each a JSON document, as one SSE event to all writable viewers at d->query_cursor,
+ * and advance their cursors to next. */
 static void tell(struct live *l, const char *lines, size_t len, uint64_t next)
 {
 	struct queue *after;
@@ -174,7 +176,8 @@ static void tell(struct live *l, const char *lines, size_t len, uint64_t next)
 	buf_close(&text);
 }
 
-/* The node's loop cannot say anything: that is all there is to tell. */
+/* Send viewers only the health status. Used when the node's main loop cannot reply to status
+ * queries. */
 static void tell_alone(struct live *l)
 {
 	struct buf text;
@@ -183,14 +186,15 @@ static void tell_alone(struct live *l)
 	buf_printf(&text, "{\"health\":");
 	(void)frontend_page_alone(l->frontend, PROBE_HEALTH, &text);
 	if (buf_status(&text) == ST_OK && text.len > 0)
-		text.base[text.len - 1] = '}'; /* it was a line end */
+		text.base[text.len - 1] = '}'; /* overwrite the trailing newline */
 	buf_u8(&text, '\n');
 	if (buf_status(&text) == ST_OK)
 		tell(l, (const char *)text.base, text.len, l->from);
 	buf_close(&text);
 }
 
-/* Who has seen least comes first; so all have soon seen the same, and are told together. */
+/* Return the writable viewer with the lowest cursor, or NULL. Serving it first makes the cursors
+ * converge, so that one query serves all viewers. */
 static const struct viewer *next_viewer(struct live *l)
 {
 	const struct viewer *least = NULL;
@@ -211,7 +215,7 @@ static void on_told(struct frontend_ask *a, const struct port_reply *reply)
 	struct live *l = CONTAINER_OF(a, struct live, ask);
 
 	if (reply->st == ST_CLOSED)
-		return; /* the thread ends */
+		return; /* the HTTP thread is shutting down */
 	if (reply->outcome != PORT_DONE)
 		tell_alone(l);
 	else if (reply->len > 0)

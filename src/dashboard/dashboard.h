@@ -1,29 +1,34 @@
-/* The live page: GET / shows the cluster as this node sees it, and follows it by an event stream.
+/* Web dashboard. GET / shows this node's view of the cluster, updated through server-sent events.
  *
- * The node is asked once for all who look at the same time, so that a hundred open pages cost it no
- * more than one. Who may look is who may use /mcp: mcp_entry(). */
+ * One status query serves all connected viewers, so a hundred open pages put no more load on the
+ * node than one. Access control is the same as for /mcp; see mcp_entry(). */
 #ifndef DASHBOARD_DASHBOARD_H
 #define DASHBOARD_DASHBOARD_H
 
 #include "frontend/frontend.h"
 
 enum {
-	LIVE_WHOLE_MS = 1000, /* ages and figures are as new as that; what happened comes sooner */
+	LIVE_WHOLE_MS = 1000, /* full status refresh interval; events are sent sooner */
 	LIVE_VIEWERS_MAX = 500,
 };
 
 struct live;
 
-/* NULL: no memory. */
+/* Allocate the dashboard state. Returns NULL if out of memory. */
 struct live *live_new(void);
-/* Once the thread has ended; works on NULL. */
+/* Free the dashboard after the HTTP thread has exited. Accepts NULL. */
 void live_free(struct live *l);
 
-/* Hosts the status page on the HTTP thread. The service argument is a struct live. */
+/* Service that hosts the dashboard on the HTTP thread. The service argument is a struct
+ * dashboard. */
 extern const struct frontend_service_ops live_service;
 
-/* The routes. */
+/* HTTP handler for / and /page/. Checks access, then serves an embedded dashboard file or the MCP
+ * catalog as JSON. */
 void live_file(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* HTTP handler for /page/events. Checks access, then opens an SSE stream of cluster status updates.
+ * Responds with 503 if DASHBOARD_VIEWERS_MAX streams are already open. */
 void live_events(struct frontend *f, uint64_t connection, const struct http_request *q);
 
 #define LIVE_FOLDER "/page/"

@@ -1,21 +1,23 @@
-/* What browsers are given: the live page of a node, the page of a timeline, and the runbooks. They
- * are the files beside this one and in doc/runbooks, embedded as they are by tools/embed.py. */
+/* Static files for browsers: the dashboard, the timeline page and the runbooks. tools/embed.py
+ * embeds them unmodified from this directory and doc/runbooks. */
 #ifndef DASHBOARD_WEB_H
 #define DASHBOARD_WEB_H
 
 #include <stddef.h>
 
+/* A static web file embedded in the executable. */
 struct web_file {
 	const char *name;
-	const char *type; /* for Content-Type */
-	const char *text; /* with a NUL behind it */
+	const char *type; /* value of the Content-Type header */
+	const char *text; /* NUL-terminated contents */
 	size_t len;
 };
 
-/* The last one has no name. */
+/* All embedded web files, terminated by an entry whose name is NULL. */
 extern const struct web_file web_files[];
 
-/* The file of this name, which need not end with a NUL; NULL: there is none. */
+/* Return the embedded file with the given name, or NULL if there is none. name is len bytes long
+ * and need not be NUL-terminated. */
 const struct web_file *web_file(const char *name, size_t len);
 
 #endif

@@ -109,7 +109,7 @@ static void on_request(void *arg, uint64_t connection, const struct http_request
 	route_of(arg, &q->head)->request(arg, connection, q);
 }
 
-/* --- The two threads -------------------------------------------------------------------------- */
+/* --- Thread lifecycle and messaging ---------------------------------------------------------- */
 
 static enum status open_services(struct frontend *f, struct uv_loop_s *loop)
 {
@@ -158,8 +158,8 @@ static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
 
-	/* On every tick, because a stream that began earlier leaves an idle connection when it
-	 * ends. */
+	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
+	 * when it ends. */
 	if (is_refusing(f))
 		http_server_close_idle(f->http);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
@@ -177,7 +177,8 @@ static void nothing_left(void *arg)
 	(void)arg; /* memory is released after the thread has ended */
 }
 
-/* Routes give back what they hold: no client is there any more, and no answer will come. */
+/* Shut down the HTTP thread. Disconnect all clients and fail all pending replica requests, so that
+ * the route handlers release their state. */
 static void on_close(void *arg)
 {
 	struct frontend *f = arg;
@@ -188,7 +189,7 @@ static void on_close(void *arg)
 			on_gone(f, CONTAINER_OF(one, struct frontend_client, link)->connection);
 	}
 	frontend_hold(f, false);
-	/* An append that is told lets the next one to its stream go. */
+	/* Repeat, because completing an append submits the next one queued for its stream. */
 	while (asks_refuse_all(f))
 		;
 	close_services(f);
@@ -312,8 +313,7 @@ void frontend_free(struct frontend *f)
 	free(f);
 }
 
-/* --- What routes want to know ------------------------------------------------------------------
- */
+/* Accessors for route handlers */
 
 struct state *frontend_state(struct frontend *f)
 {

@@ -1,11 +1,11 @@
-/* The thread that serves HTTP clients, however many come: on the replica's loop thousands of them
- * would cost the node its lease.
+/* The HTTP thread. Clients are served on a separate thread because handling thousands of them on
+ * the replica's event loop would delay it enough for the node to lose its lease.
  *
- * Paths are routes (routes.c), whose functions run in this thread. They change the replicated state
- * through frontend_state(), follow event streams with frontend_follow(), and ask the node about
- * itself with frontend_page(); all of that crosses to the replica's loop and back as copied
- * messages (replica/ipc.h). What the threads see of each other without a message is when that
- * loop is due to turn, whether the node rejects requests, and this thread's tick count. */
+ * Route handlers (routes.c) run on this thread. They modify the replicated state through
+ * frontend_state(), read event streams with frontend_read_events(), and fetch the node's status
+ * pages with frontend_query_status(). Requests and replies cross between the threads as copied
+ * messages (replica/ipc.h). Apart from messages, the threads share the replica loop's next
+ * deadline, whether the node rejects requests, and the HTTP thread's tick count. */
 #ifndef FRONTEND_FRONTEND_H
 #define FRONTEND_FRONTEND_H
 
@@ -22,22 +22,26 @@
 struct frontend;
 struct uv_loop_s;
 
-/* So late may a turn of the replica's loop be; its peers do without it then. */
+/* The replica's event loop is considered stalled once an iteration is this late. By then, its peers
+ * proceed without it. */
 enum { FRONTEND_STILL_MS = 300 };
 
-/* --- For the node -------------------------------------------------------------------------- */
+/* --- Interface for the node ------------------------------------------------------------------ */
 
+/* Callbacks that the node provides to the HTTP frontend. Each receives arg. */
 struct frontend_ops {
 	void *arg;
-	/* On the node's loop: port_ops.page. bytes: struct frontend_counts. */
+	/* Render a status page into ret, or handle a notification. Returns the HTTP status code or,
+	 * for dashboard pages, a flight recorder line number. Runs on the replica's loop, as the
+	 * IPC page callback. bytes depends on the page, and is usually a struct frontend_stats. */
 	uint64_t (*page)(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
 	                 struct buf *ret);
-	/* In the frontend's thread: the same page while that loop cannot answer. still_us: it has
-	 * not turned for so long; 0: it is loading. */
+	/* Render a status page on the HTTP thread when the replica's loop cannot reply. stall_us is
+	 * how long that loop has been stalled, or 0 if the node is still loading. */
 	uint64_t (*page_alone)(void *arg, uint32_t page, int64_t still_us, struct buf *ret);
-	int64_t (*now_us)(void *arg); /* a monotonic clock; from both threads */
+	int64_t (*now_us)(void *arg); /* monotonic clock; called from both threads */
 	int64_t (*wall_ms)(void *arg);
-	uint64_t (*random)(void *arg); /* which nobody can guess; from the thread */
+	uint64_t (*random)(void *arg); /* unpredictable value; called from the HTTP thread */
 };
 
 struct route;
@@ -62,146 +66,197 @@ struct frontend_service {
 
 enum { FRONTEND_SERVICES_MAX = 2 };
 
+/* Configuration of the HTTP thread, copied by frontend_open(). */
 struct frontend_config {
 	struct http_server_config http;
-	uint64_t owner;  /* core_origin() */
-	uint64_t secret; /* random */
-	int64_t hung_us; /* without a turn of the node's loop: it is not alive any more */
-	/* Borrowed. The last entry has a NULL path. */
+	uint64_t owner;  /* ID of this process, from core_origin() */
+	uint64_t secret; /* random seed for unguessable upload IDs */
+	int64_t hung_us; /* /livez fails once the replica's loop stalls this long */
+	/* Route table, borrowed. The last entry has a NULL path. */
 	const struct route *routes;
-	/* Opened in order. Unused entries at the end are zero. */
+	/* Hosted services, opened in order. Unused entries at the end are zero. */
 	struct frontend_service services[FRONTEND_SERVICES_MAX];
 };
 
-/* Listen and start the thread. ST_EXISTS, ST_INVALID, ST_IO, ST_NOMEM: as http_server_open().
- * Copies; borrows the loop of the node and its state. The node counts as loading until its loop
- * turns. */
+/* Start the HTTP thread and open its listener. Copies config and ops; borrows the replica's loop
+ * and state. The node is reported as loading until the first frontend_replica_tick().
+ *
+ * Returns ST_EXISTS, ST_INVALID, ST_IO or ST_NOMEM as http_server_open() does, or the error of a
+ * service that fails to start. */
 CHECKED enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
                                   const struct frontend_ops *ops, struct state *state,
                                   struct frontend **ret);
 /* A counter that advances every THREAD_TICK_MS while the HTTP thread is responsive. Any thread. */
 uint64_t frontend_ticks(const struct frontend *f);
-/* These work on NULL: there is no such port. */
-/* The node's loop turned, and has to do so again by then. */
+/* Record that the replica's event loop has completed an iteration, and that the next is due by the
+ * monotonic time due_us. The HTTP thread uses this to detect stalls. Call it on the replica's loop.
+ * Does nothing if f is NULL (HTTP is disabled). */
 void frontend_turned(struct frontend *f, int64_t due_us);
 /* Report whether the node rejects client requests, as it does when fenced. While it does, HTTP
  * connections are not kept alive, so that a load balancer that picks a node per connection can move
- * the clients. Call it on the node's loop. */
+ * the clients. Call it on the replica's loop. f may be NULL. */
 void frontend_set_refusing(struct frontend *f, bool refusing);
 /* Close all connections, drop pending replies and wait for the HTTP thread. Returns false if the
- * thread is stalled; the process must then exit without freeing anything that the thread uses. */
+ * thread is stalled; the process must then exit without freeing anything that the thread uses. f
+ * may be NULL. */
 bool frontend_close(struct frontend *f);
-void frontend_free(struct frontend *f); /* after core_close() */
 
-/* What was counted here; goes to the node with each page, and whenever it changes. */
+/* Free the frontend. Call this after frontend_close() and core_close(). f may be NULL. */
+void frontend_free(struct frontend *f);
+
+/* Statistics collected on the HTTP thread. They are sent to the replica's loop with status queries
+ * and whenever they change. */
 struct frontend_counts {
 	uint64_t codes[METRIC_HTTP_CODES];
 	struct http_server_counts http;
-	/* Requests of MCP by how long they took, from their last byte to the end of the answer: a
-	 * histogram's counts. */
+	/* Histogram buckets of MCP request latency, from the last byte of the request to the end of
+	 * the response. */
 	uint64_t calls[HISTOGRAM_BUCKETS + 1];
 };
 enum {
-	FRONTEND_PAGE_COUNTS = 0,  /* an empty page, for their sake */
-	FRONTEND_PAGE_LOG = 0x100, /* another one: its bytes are what frontend_log() was given */
-	FRONTEND_PAGE_UPSTREAMS = 0x101, /* ... struct upstream_figures, of each server */
-	FRONTEND_LOG_MAX = 1280,         /* bytes of a line */
+	FRONTEND_PAGE_COUNTS = 0,  /* notification that carries a struct frontend_stats */
+	FRONTEND_PAGE_LOG = 0x100, /* notification that carries a line from frontend_log() */
+	/* notification with a struct upstream_figures per upstream */
+	FRONTEND_PAGE_UPSTREAMS = 0x101,
+	FRONTEND_LOG_MAX = 1280,         /* maximum size of a log line, in bytes */
 };
 
-/* --- For routes, in the thread -------------------------------------------------------------- */
+/* --- Interface for route handlers (HTTP thread only) ----------------------------------------- */
 
-/* A path, or all paths below it when it ends with a slash and is more than that. */
+/* An HTTP route. A path that ends in a slash, other than "/" itself, matches as a prefix; any other
+ * path must match exactly. */
 struct route {
 	const char *path;
-	const char *help; /* for who asks for what is not there; NULL: not named */
-	unsigned verbs;   /* 1 << enum http_verb, each; others are answered 405 */
+	const char *help; /* description shown in 404 responses; NULL hides the route */
+	unsigned verbs;   /* bitmask of 1 << enum http_verb; other methods get 405 */
 	struct http_terms terms;
-	/* Answer now or later: frontend_answer(), frontend_begin(). */
+	/* Handle a complete request. Respond, immediately or later, with frontend_respond() or
+	 * frontend_begin_stream(). */
 	void (*request)(struct frontend *f, uint64_t connection, const struct http_request *q);
 	/* Authenticate a request from its headers, before any of the body is buffered. Returns
 	 * false after sending the response. NULL admits every request. */
 	bool (*admit)(struct frontend *f, uint64_t connection, const struct http_head *head);
 };
 
-/* A client who waits for an answer, or has a stream; embedded in what the route keeps of him. */
+/* An HTTP client that is waiting for a response or receiving a stream. Embed it in the route's
+ * per-request state and register it with frontend_attach(). */
 struct frontend_client {
-	void (*gone)(struct frontend_client *c);    /* he is detached then */
-	void (*drained)(struct frontend_client *c); /* as in http_server_ops; may be NULL */
+	void (*gone)(struct frontend_client *c);    /* called after detaching c */
+	void (*drained)(struct frontend_client *c); /* writable again; may be NULL */
 	struct frontend *frontend;
 	uint64_t connection;
 	struct queue link; /* private */
 };
+
+/* Register c for the disconnect and drain events of a connection. c->on_disconnect must be set, and
+ * c must stay valid until it is detached. */
 void frontend_attach(struct frontend *f, struct frontend_client *c, uint64_t connection);
-/* Before his last answer, or the end of his stream. */
+/* Stop delivering connection events to c. Call this before sending the final response or ending the
+ * stream. */
 void frontend_detach(struct frontend_client *c);
 
-/* These date the answer and count it; else as http_server_answer() and so on. */
+/* Send a complete HTTP response with a Date header, and count its status code. The connection is
+ * closed afterward if the status is 503 or the node is rejecting requests. */
 void frontend_answer(struct frontend *f, uint64_t connection, struct http_answer *answer);
+
+/* Send the headers of a streaming HTTP response, and count its status code. Continue with
+ * frontend_write() and frontend_end_stream(). */
 void frontend_begin(struct frontend *f, uint64_t connection, struct http_answer *head);
+
+/* Append bytes to a streaming response. Returns false if too much output is buffered; the caller
+ * should then wait for on_drain or on_disconnect. */
 bool frontend_write(struct frontend *f, uint64_t connection, const void *bytes, size_t len);
+
+/* Finish a streaming response that was started with frontend_begin_stream(). */
 void frontend_end(struct frontend *f, uint64_t connection);
 
-/* To change the replicated state: all functions of replica/state.h that write. */
+/* Return the HTTP thread's handle to the replicated state. It supports only the write operations of
+ * replica/state.h, which it forwards to the replica's loop. */
 struct state *frontend_state(struct frontend *f);
 
-/* A place in an event stream: behind `after`. */
+/* A read position in one of a session's event streams, with read options. Reading starts at the
+ * event following number `after`. */
 struct frontend_place {
 	struct session_id session;
 	uint32_t stream;
 	uint64_t after;
-	bool confirm; /* see port.h, as for what follows */
+	bool confirm; /* use a linearizable read before reporting no session or no events */
+	/* Wait longer before reporting the owner as lost; see state_may_work(). */
 	bool patient;
+	/* Wait for the session if it does not exist yet. */
 	bool awaits;
+	/* The process expected to write the events, whose loss is reported; 0 for any process. */
 	uint64_t owner;
 };
 
-/* A question to the replica's loop; embedded in who asks. */
+/* An asynchronous request from the HTTP thread to the replica's event loop. Embed it,
+ * zero-initialized, in the caller's state and set on_reply. */
 struct frontend_ask {
-	/* The reply lives until this returns. Comes exactly once, unless it is forgotten. With
-	 * PORT_REFUSED and ST_CLOSED the frontend ends: ask no more. */
+	/* Called exactly once, unless the request is canceled. reply is valid only during the call.
+	 * PORT_REFUSED with ST_CLOSED means that the frontend is shutting down; do not send further
+	 * requests. */
 	void (*told)(struct frontend_ask *a, const struct port_reply *reply);
-	bool waits;        /* while frontend_hold() says so */
-	struct queue link; /* private ... */
-	struct queue age;  /* of pages, oldest first; of who asks again */
+	bool waits;        /* subject to frontend_defer_session_reads() */
+	struct queue link; /* this and the following fields are private */
+	struct queue age;  /* entry in the status query queue or the retry queue */
 	struct frontend_place place;
-	uint64_t ticket; /* 0: it waits for nothing */
+	uint64_t ticket; /* request ID, or 0 if no reply is pending */
 };
-/* The events of a stream behind a number, as soon as there are some: PORT_FOLLOW. */
+/* Request the stream events after cursor from the replica (PORT_FOLLOW). req->on_reply is called as
+ * soon as events are available, or when the stream ends or the read fails. Copies the cursor. */
 void frontend_follow(struct frontend *f, struct frontend_ask *a, const struct frontend_place *p);
-/* What a session is: PORT_SESSION. Of its keys those that begin with `keys`; of each stream's first
- * event so many bytes, or with 0 nothing of streams. */
+/* Look up a session with a linearizable read (PORT_SESSION) and pass the result to req->on_reply.
+ * The reply includes the keys that start with key_prefix, and up to peek_bytes of the first event
+ * of each stream. If peek_bytes is 0, streams are omitted. */
 void frontend_session(struct frontend *f, struct frontend_ask *a, const struct session_id *id,
                       const char *keys, size_t first);
-/* Questions about sessions that `waits` is said of are not asked meanwhile: clients wait. */
+/* While defer is true, queue session reads that are marked deferrable instead of sending them to
+ * the replica, which makes their clients wait. Passing false sends the queued reads. */
 void frontend_hold(struct frontend *f, bool holds);
-/* What the node tells of itself: PORT_PAGE. ST_TIMEOUT: its loop does not turn. */
+/* Request a status page (enum probe_page) from the replica's event loop. req->on_reply receives the
+ * page, or ST_TIMEOUT if that loop is stalled. */
 void frontend_page(struct frontend *f, struct frontend_ask *a, uint32_t page);
-/* ... for what the recorder has from this line on: PROBE_LIVE, PROBE_NEWS. */
+/* Like frontend_query_status(), for pages that include flight recorder lines (PROBE_DASHBOARD and
+ * PROBE_DASHBOARD_UPDATE). from_line is the number of the first line to include. */
 void frontend_page_from(struct frontend *f, struct frontend_ask *a, uint32_t page, uint64_t from);
-/* A line for the node's log. weight: what it calls how much that matters; it comes before the text.
- */
+/* Send a line from the HTTP thread to the node's log. level is the severity as an ASCII digit. The
+ * message is truncated to fit FRONTEND_LOG_MAX bytes. */
 void frontend_log(struct frontend *f, char weight, const char *text);
-/* Copied messages for the node: one of the pages above. */
+/* Send a one-way notification to the replica's event loop. page is a FRONTEND_PAGE_* constant that
+ * identifies the payload, which is copied. */
 void frontend_tell(struct frontend *f, uint32_t page, const void *bytes, size_t len);
+
+/* Render a status page into ret on the HTTP thread, for use while the replica is loading or
+ * stalled. Returns the HTTP status code. */
 uint64_t frontend_page_alone(const struct frontend *f, uint32_t page, struct buf *ret);
-/* The answer is not wanted any more. No effect on who waits for none. */
+/* Cancel a request to the replica, so that its on_reply is not called. Does nothing if the request
+ * is not pending. */
 void frontend_forget(struct frontend *f, struct frontend_ask *a);
 
-/* On this host. */
+/* Return whether the connection's client is on the local host. */
 bool frontend_is_local(const struct frontend *f, uint64_t connection);
+
+/* Return an unpredictable 64-bit value. HTTP thread only. */
 uint64_t frontend_random(const struct frontend *f);
 /* Return the arg of the service registered with ops, or NULL if there is none. */
 void *frontend_service_arg(const struct frontend *f, const struct frontend_service_ops *ops);
 /* Return whether every hosted service is ready for clients. */
 bool frontend_services_ready(const struct frontend *f);
-/* A request of MCP took so long. */
+/* Add the duration of an MCP request, in microseconds, to the latency histogram. */
 void frontend_note_call(struct frontend *f, int64_t us);
+
+/* Return the monotonic time in microseconds. */
 int64_t frontend_now_us(const struct frontend *f);
+
+/* Return the wall-clock time in milliseconds since the Unix epoch. */
 int64_t frontend_wall_ms(const struct frontend *f);
+
+/* Return whether the node is still starting, meaning that the replica's loop has not run yet. */
 bool frontend_is_loading(const struct frontend *f);
-/* The node's loop is late by so much; 0: it turns, or is loading. */
+/* Return how long the replica's event loop is overdue, in microseconds. Returns 0 if the delay is
+ * below FRONTEND_STALL_MS or the node is still loading. */
 int64_t frontend_still_us(const struct frontend *f);
-/* It is taken for hung after so long. */
+/* Return how long the replica's event loop may stall before /livez fails, in microseconds. */
 int64_t frontend_hung_us(const struct frontend *f);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the files of frontend.h share. */
+/* Private declarations of the HTTP frontend. */
 #ifndef FRONTEND_INTERNAL_H
 #define FRONTEND_INTERNAL_H
 
@@ -11,50 +11,61 @@ struct port;
 struct thread;
 
 enum {
-	BUCKETS = 4096,            /* of clients, and of questions: a stream each */
-	FOLLOW_BYTES = 64 << 10,   /* of events at a time: as much as a connection buffers */
-	TOLD_BYTES_MAX = 64 << 20, /* of replies on their way: then followers wait */
-	SLICE_US = 2000, /* on letters at a time: a tenth of a heartbeat on the replica's loop, and
-	                    as much as on clients in the thread */
+	BUCKETS = 4096,            /* size of the client and request hash tables; a stream uses both */
+	FOLLOW_BYTES = 64 << 10,   /* event bytes per read; matches a connection's buffer */
+	TOLD_BYTES_MAX = 64 << 20, /* stream reads are deferred above this backlog */
+	/* time limit per batch of messages: a tenth of a heartbeat on the replica's loop, and equal
+	 * to the HTTP thread's time slice for clients */
+	SLICE_US = 2000,
 };
 
+/* State of the HTTP thread and of its message channel to the replica's event loop. */
 struct frontend {
 	struct frontend_ops ops;
 	struct frontend_config config;
 	struct thread *thread;
-	struct port *port;          /* on the node's loop */
-	bool over;                  /* ... there is no thread any more */
-	_Atomic(size_t) told_bytes; /* of replies that the thread has not taken yet */
-	_Atomic(int64_t) due_us;    /* when that loop has to turn; 0: it is loading */
-	_Atomic(bool) refusing;     /* see frontend_set_refusing() */
+	struct port *port;          /* used on the replica's loop */
+	bool over;                  /* the HTTP thread has exited; used on the replica's loop */
+	_Atomic(size_t) told_bytes; /* replies not yet consumed by the HTTP thread */
+	_Atomic(int64_t) due_us;    /* next deadline of the replica's loop; 0 while loading */
+	_Atomic(bool) refusing;     /* see frontend_set_rejecting() */
 	_Atomic(uint64_t) ticks;    /* see frontend_ticks() */
-	struct http_server *http;   /* in the thread, as all that follows */
-	struct state *state;        /* its writes leave as messages */
-	struct queue asks[BUCKETS]; /* by ticket */
-	struct queue late;          /* of asks: made again, as there was much on its way */
-	struct letter *held;        /* questions about sessions, while `holds` */
+	/* this and the following fields are for the HTTP thread only */
+	struct http_server *http;
+	struct state *state;        /* forwards writes to the replica */
+	struct queue asks[BUCKETS]; /* pending requests, hashed by ID */
+	struct queue late;          /* stream reads to resend after backpressure */
+	struct letter *held;        /* session reads queued while defer_reads is set */
 	bool holds;
-	struct queue pages;            /* those of them that have to be answered soon */
-	struct queue clients[BUCKETS]; /* by connection */
-	uint64_t ticket;               /* the last one */
-	struct histogram calls;        /* of MCP */
+	struct queue pages;            /* pending status queries, oldest first */
+	struct queue clients[BUCKETS]; /* hashed by connection ID */
+	uint64_t ticket;
+	struct histogram calls;        /* of MCP requests */
 	struct frontend_counts counts;
-	struct frontend_counts told; /* ... as the node has them */
+	struct frontend_counts told; /* the values last sent to the node */
 	size_t n_services;           /* entries of config.services that are open */
 };
 
 /* replica_client.c */
 
-/* As state_send_cb has it. */
+/* Forward an encoded write command to the replica's loop, and complete call when the reply arrives.
+ * Implements state_send_cb; arg is the frontend. Copies bytes. */
 void asks_write(void *arg, struct state_call *call, const uint8_t *bytes, size_t len);
-/* As struct thread_ops has it. */
+/* Deliver a list of replica replies to their callbacks and free them, stopping after
+ * MESSAGE_SLICE_US. Returns the unprocessed rest of the list, or NULL. Runs on the HTTP thread; arg
+ * is the frontend. */
 struct letter *asks_take_replies(void *arg, struct letter *oldest);
-/* To the node; ticket: 0: nothing is wanted back. */
+/* Send the replica a request for page, with the current HTTP statistics as its payload. A
+ * request_id of 0 means that no reply is expected. */
 void asks_send_counts(struct frontend *f, uint64_t ticket, uint32_t page);
-/* With each tick. */
+/* Fail all pending status queries with ST_TIMEOUT if the replica's loop is stalled. Called on every
+ * tick. */
 void asks_refuse_late(struct frontend *f);
+
+/* Resend the stream reads that were deferred by backpressure. Called on every tick. */
 void asks_again(struct frontend *f);
-/* True: others came meanwhile. */
+/* Fail all pending replica requests with ST_CLOSED. Returns true if their callbacks submitted new
+ * requests, in which case the caller must call it again. */
 bool asks_refuse_all(struct frontend *f);
 
 #endif

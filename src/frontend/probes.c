@@ -4,15 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TEXT_MAX = 4 * 1024 * 1024 }; /* 16 members and 64 devices are 150 KiB */
+enum { TEXT_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devices takes 150 KiB */
 
-/* Clients would hear that there is no such tool. */
+/* Body of /readyz while the catalog is loading, when clients would get "unknown tool" errors. */
 static const char tools_text[] = "not ready: reading_tools: what MCP servers offer is being read\n";
 static const struct bytes_view reading_tools = {(const uint8_t *)tools_text, sizeof tools_text - 1};
 
 static const char plain_type[] = "text/plain; charset=utf-8";
 
-/* A probe that waits for the node. */
+/* A health check or metrics request that is waiting for the replica's reply. */
 struct probe {
 	struct frontend_client client;
 	struct frontend_ask ask;
@@ -50,7 +50,7 @@ static void answer(struct frontend *f, uint64_t connection, enum probe_page page
 	frontend_answer(f, connection, &a);
 }
 
-/* The node's loop cannot say: it is loading, or stands still. */
+/* Respond to a probe without querying the replica's loop, because it is loading or stalled. */
 static void answer_alone(struct frontend *f, uint64_t connection, enum probe_page page)
 {
 	struct bytes_view view;
@@ -121,7 +121,7 @@ void probe_health(struct frontend *f, uint64_t connection, const struct http_req
 	ask(f, connection, PROBE_HEALTH);
 }
 
-/* Prometheus asks for OpenMetrics by name, and takes its older format otherwise. */
+/* Use OpenMetrics only if the Accept header names it; the default is the Prometheus text format. */
 void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	static const char type[] = "application/openmetrics-text";
@@ -132,7 +132,8 @@ void probe_metrics(struct frontend *f, uint64_t connection, const struct http_re
 	ask(f, connection, open ? PROBE_OPENMETRICS : PROBE_METRICS);
 }
 
-/* Who asks this restarts the process when the answer is no: only what a restart mends counts. */
+/* Supervisors restart the process when this probe fails, so it reports only problems that a restart
+ * can fix. */
 void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	const int64_t still_us = frontend_still_us(f);

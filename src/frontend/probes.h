@@ -1,32 +1,42 @@
-/* What balancers, supervisors and monitoring ask: doc/reference/http.md. */
+/* Health check and metrics endpoints for load balancers, supervisors and monitoring. See
+ * doc/reference/http.md. */
 #ifndef FRONTEND_PROBES_H
 #define FRONTEND_PROBES_H
 
 #include "frontend/frontend.h"
 
-/* Pages of the node. Its answer's `first` is the status code. */
+/* Status pages that the HTTP thread can request from the node. The reply carries the page and,
+ * except for dashboard pages, its HTTP status code. */
 enum probe_page {
 	PROBE_COUNTS = FRONTEND_PAGE_COUNTS,
-	PROBE_METRICS,     /* in Prometheus's format */
-	PROBE_OPENMETRICS, /* ... in its newer one */
+	PROBE_METRICS,     /* Prometheus text format */
+	PROBE_OPENMETRICS, /* OpenMetrics format */
 	PROBE_READYZ,
 	PROBE_HEALTH,
-	PROBE_STATUS,  /* as erlmcp-admin cluster status --json */
-	PROBE_EXPLAIN, /* ... explain --json */
-	PROBE_BEAMS,   /* what Erlang nodes offer: api/erlang_registry.h */
-	PROBE_LIVE,    /* all that the live page shows; its bytes: the number of the recorder's
-	                  line from which on it wants them */
-	PROBE_NEWS,    /* the same when there is such a line, else nothing */
+	PROBE_STATUS,  /* same as erlmcp-admin cluster status --json */
+	PROBE_EXPLAIN, /* same as the explain command with --json */
+	PROBE_BEAMS,   /* catalog entries registered by Erlang nodes; see api/erlang_registry.h */
+	/* all dashboard data; the request payload is the number of the first flight recorder line
+	 * to include */
+	PROBE_LIVE,
+	PROBE_NEWS,    /* like PROBE_DASHBOARD, but empty if that line does not exist yet */
 };
 
-/* 200: the process answers, and its node is not hung. */
+/* Handle /livez. Responds with 200, or with 503 if the replica's event loop has been stalled for
+ * liveness_stall_timeout. */
 void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q);
-/* 200: this node serves. */
+/* Handle /readyz. Responds with 200 if the node is ready to serve clients, otherwise with 503. */
 void probe_readyz(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* Handle /health. Responds with the node's health as JSON, including the cause of any problem and a
+ * suggested fix. */
 void probe_health(struct frontend *f, uint64_t connection, const struct http_request *q);
+
+/* Handle /metrics. Responds in the Prometheus or OpenMetrics format, depending on the Accept
+ * header. */
 void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q);
 
-/* The routes to them, for every table. */
+/* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
 #define PROBE_VERBS (1U << VERB_GET | 1U << VERB_HEAD)
 #define PROBE_ROUTES                                                                               \
 	{"/metrics", "figures for Prometheus", PROBE_VERBS, {0}, probe_metrics, NULL},             \

@@ -1,4 +1,4 @@
-/* What the frontend asks the replica's loop, and what comes back. */
+/* Sends requests from the HTTP thread to the replica's event loop, and dispatches the replies. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,8 @@
 
 static void send(struct frontend *f, struct port_request *r)
 {
-	/* As where commands are applied: without a little memory there is no service. */
+	/* As when applying commands, a failed small allocation is fatal: the node could not serve
+	 * anyway. */
 	assert(r != NULL);
 	thread_send_from(f->thread, &r->letter);
 }
@@ -49,7 +50,7 @@ void frontend_follow(struct frontend *f, struct frontend_ask *a, const struct fr
 {
 	remember(f, a);
 	a->place = *p;
-	/* Who was put off comes first: he would wait for ever behind those who are served. */
+	/* Queue behind any deferred reads, which new reads would otherwise starve. */
 	if (queue_empty(&f->late))
 		send_follow(f, a);
 	else
@@ -158,7 +159,7 @@ uint64_t frontend_page_alone(const struct frontend *f, uint32_t page, struct buf
 	                         ret);
 }
 
-/* A write has its call in the place of an ask. */
+/* A write forwarded to the replica, with the state call to complete when the reply arrives. */
 struct sent_write {
 	struct frontend_ask ask;
 	struct state_call *call;
@@ -170,7 +171,7 @@ static void on_written(struct frontend_ask *a, const struct port_reply *reply)
 	struct state_call *call = w->call;
 
 	free(w);
-	/* Where its answer is lost, it may have taken effect. */
+	/* Without a reply from the replica, the write may still have been applied. */
 	state_told(call, reply->outcome == PORT_DONE ? reply->st : ST_UNKNOWN, reply->bytes,
 	           reply->len);
 }
@@ -215,7 +216,8 @@ struct letter *asks_take_replies(void *arg, struct letter *oldest)
 
 		oldest = oldest->next;
 		if (a != NULL && reply->outcome == PORT_LATER) {
-			a->place.confirm = false; /* it was, and needs no other round */
+			/* already confirmed; skip the round on retry */
+			a->place.confirm = false;
 			queue_push(&f->late, &a->age);
 		} else if (a != NULL) {
 			forget(a);
@@ -237,8 +239,8 @@ static void refuse_ask(struct frontend_ask *a, enum status st)
 	a->told(a, &none);
 }
 
-/* Where the node's loop stands still nobody waits for it. While it turns it will answer: a page
- * that is late for other reasons says nothing about the node. */
+/* Only a stalled loop times out queries. A running loop will reply eventually, and a reply that is
+ * late for another reason says nothing about the node's health. */
 void asks_refuse_late(struct frontend *f)
 {
 	struct queue *oldest;
@@ -247,7 +249,6 @@ void asks_refuse_late(struct frontend *f)
 		refuse_ask(CONTAINER_OF(oldest, struct frontend_ask, age), ST_TIMEOUT);
 }
 
-/* True: others came meanwhile. */
 bool asks_refuse_all(struct frontend *f)
 {
 	const uint64_t before = f->ticket;

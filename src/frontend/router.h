@@ -1,12 +1,14 @@
-/* Which route a request takes, and what it is told when there is none. */
+/* HTTP routing: matches requests to routes and sends the 404 and 405 responses. */
 #ifndef FRONTEND_ROUTER_H
 #define FRONTEND_ROUTER_H
 
 #include "frontend/frontend.h"
 
-/* NULL: no path leads there. */
+/* Return the first configured route that matches the request's path, or NULL if none does. A route
+ * whose path ends in "/", other than "/" itself, matches by prefix. The method is not checked. */
 const struct route *route_of(const struct frontend *f, const struct http_head *head);
-/* r: NULL, or a route that does not take the request's method. */
+/* Reject a request that cannot be routed. If r is NULL, send 404 with a list of the available
+ * paths. Otherwise r does not support the request's method: send 405 with an Allow header. */
 void route_refuse(struct frontend *f, uint64_t connection, const struct route *r);
 
 #endif

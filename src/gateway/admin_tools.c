@@ -1,9 +1,9 @@
-/* Tools with which an agent sees what an operator sees: pages of this node, as erlmcp-admin has
- * them.
+/* MCP tools that give an agent the same status reports on this node as erlmcp-admin.
  *
- * A page is made on the replica's loop, and in an incident many agents look at once. So one is
- * under way at a time, and all who come meanwhile share the next: none is told of a time before he
- * asked. */
+ * Reports are generated on the replica's event loop, and many agents may request them at once
+ * during an incident. Each tool therefore has at most one query in flight, and all calls that
+ * arrive in the meantime share the next one. No caller receives a report that predates its
+ * request. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,8 +16,8 @@ enum { TOOLS = 2 };
 struct page {
 	struct operators *operators;
 	struct frontend_ask ask;
-	struct queue asked; /* looks that the page under way is for; empty: there is none */
-	struct queue next;  /* ... that came too late for it */
+	struct queue asked; /* waiters served by the query in flight */
+	struct queue next;  /* waiters that arrived after that query was sent */
 };
 
 struct operators {
@@ -78,7 +78,7 @@ static void on_page(struct frontend_ask *a, const struct port_reply *reply)
 	queue_init(&told);
 	move_all(&p->asked, &told);
 	if (reply->st == ST_CLOSED)
-		move_all(&p->next, &told); /* there will be no other page */
+		move_all(&p->next, &told); /* shutting down: no further queries */
 	buf_init(&text, SIZE_MAX);
 	if (reply->outcome == PORT_DONE)
 		put_result(&text, reply);
@@ -140,7 +140,7 @@ enum status operators_open(struct mcp *m, struct operators **ret)
 		o->pages[i].ask.told = on_page;
 		queue_init(&o->pages[i].asked);
 		queue_init(&o->pages[i].next);
-		/* The table is never written to. */
+		/* Discard const; the table is never modified through this pointer. */
 		memcpy(&offer.work, &(const struct tool *){&tools[i]}, sizeof offer.work);
 		offer.text = json_pack("{s:s, s:s, s:{s:s}, s:{s:b}}", "name", tools[i].name,
 		                       "description", tools[i].description, "inputSchema", "type",

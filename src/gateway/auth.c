@@ -1,8 +1,8 @@
-/* Who may come to the MCP endpoint.
+/* Authentication and access control for the MCP endpoint.
  *
- * A web page that a user has open can send requests to his own machine, and with a name of its own
- * that suddenly means 127.0.0.1 it can read the answers ("DNS rebinding"). So names are checked:
- * MCP 2025-11-25, transports, "Security Warning". */
+ * A web page can send requests to the machine that its browser runs on, and can read the responses
+ * by pointing its own domain at 127.0.0.1 (DNS rebinding). The Host and Origin headers are
+ * therefore validated (MCP 2025-11-25, Transports, "Security Warning"). */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -11,16 +11,16 @@
 
 #include "gateway/internal.h"
 
-enum { PASSWORD_MAX = 1024 }; /* with a name before it */
+enum { PASSWORD_MAX = 1024 }; /* bytes of decoded "user:password" */
 
 const struct http_field mcp_fields[] = {
-    {"Access-Control-Allow-Origin", "*"}, /* of those that are let in at all */
+    {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
     {"Access-Control-Expose-Headers", "Mcp-Session-Id"},
-    {"X-Accel-Buffering", "no"}, /* nginx passes events on as they come */
+    {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
     {NULL, NULL},
 };
 
-/* The name in "name", "name:port" or "[address]:port". */
+/* Return the host part of "name", "name:port" or "[address]:port". */
 static struct http_text host_name(const struct http_text *host)
 {
 	const char *colon = memrchr(host->at, ':', host->len);
@@ -31,7 +31,7 @@ static struct http_text host_name(const struct http_text *host)
 	return (struct http_text){host->at, (size_t)(colon - host->at)};
 }
 
-/* 127.0.0.0/8, written as an address: no name can mean that. */
+/* Return whether name is a numeric address in 127.0.0.0/8, which DNS cannot rebind. */
 static bool is_loopback(const struct http_text *name)
 {
 	for (size_t i = 0; i < name->len; i++) {
@@ -60,7 +60,7 @@ static bool is_known(const struct mcp *m, const struct http_text *host)
 	return http_list_holds(&hosts, word);
 }
 
-/* scheme://host[:port] */
+/* Return whether origin, of the form scheme://host[:port], names an allowed host. */
 static bool is_known_origin(const struct mcp *m, const struct http_text *origin)
 {
 	const char *slashes = memmem(origin->at, origin->len, "://", 3);
@@ -73,7 +73,8 @@ static bool is_known_origin(const struct mcp *m, const struct http_text *origin)
 	return is_known(m, &host);
 }
 
-/* In a time that does not tell how much of it was right. */
+/* Compare a presented credential with the secret without revealing through timing how many bytes
+ * match. */
 static bool is_same(const char *secret, const char *shown, size_t len)
 {
 	const size_t wanted = strlen(secret);
@@ -85,7 +86,8 @@ static bool is_same(const char *secret, const char *shown, size_t len)
 	return differs == 0;
 }
 
-/* What stands behind the scheme in Authorization; empty: it names another one. */
+/* Return the credentials that follow scheme in the Authorization header, or an empty string if the
+ * header is missing or uses another scheme. */
 static struct http_text credentials(const struct http_head *head, const char *scheme)
 {
 	const struct http_text *shown = http_header(head, "authorization");
@@ -96,7 +98,7 @@ static struct http_text credentials(const struct http_head *head, const char *sc
 	return (struct http_text){shown->at + len, shown->len - len};
 }
 
-/* RFC 7617: what a browser asks its user for. The name does not matter, the password does. */
+/* Return whether the HTTP Basic password (RFC 7617) equals the token. The user name is ignored. */
 static bool has_password(const struct mcp *m, const struct http_head *head)
 {
 	const struct http_text shown = credentials(head, "Basic ");
@@ -107,7 +109,7 @@ static bool has_password(const struct mcp *m, const struct http_head *head)
 	if (shown.len == 0 || shown.len / 4 * 3 > sizeof plain)
 		return false;
 	len = EVP_DecodeBlock(plain, (const unsigned char *)shown.at, (int)shown.len);
-	/* The padding was decoded, too. */
+	/* EVP_DecodeBlock() includes the padding in the length. */
 	for (size_t i = shown.len; len > 0 && i > 0 && shown.at[i - 1] == '='; i--)
 		len--;
 	colon = len <= 0 ? NULL : memchr(plain, ':', (size_t)len);

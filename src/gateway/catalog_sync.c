@@ -1,26 +1,29 @@
-/* What servers of others offer, known at all nodes: the newest event of a stream in a session that
- * stands for the server. So a node that begins anew has their tools before their processes run, and
- * one of which there is a single process in the cluster is found everywhere.
+/* Replicates each upstream's catalog to all nodes, as the latest event of a stream in the
+ * upstream's internal session. A restarted node can thus list an upstream's tools before its
+ * process runs, and every node knows the tools of an upstream that has a single cluster-wide
+ * instance.
  *
- * That one has to live somewhere: when its node is lost the others begin it anew. */
+ * This file also keeps such an instance running: if its owner fails, another node restarts it. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/internal.h"
 #include "upstream/upstream.h"
 
-enum { USE_US = 600000000 }; /* a session that nobody uses ends: MCP_HOME_MS */
+/* Interval between reads that keep an upstream's session from expiring
+ * (INTERNAL_SESSION_TTL_MS). */
+enum { USE_US = 600000000 };
 
 struct offers {
 	struct queue link;
 	struct mcp *mcp;
 	struct provider *provider;
 	struct session_id session;
-	struct frontend_ask read;    /* is there something? */
-	int64_t read_us;             /* when that was asked last; 0: not yet */
-	struct frontend_ask follow;  /* what it is, ... */
-	struct frontend_place place; /* ... behind here */
-	struct placing placing;      /* where its single process lives: `place.owner` */
+	struct frontend_ask read;    /* checks whether a catalog has been published */
+	int64_t read_us;             /* time of the last such read, or 0 */
+	struct frontend_ask follow;  /* waits for catalog updates */
+	struct frontend_place place; /* position in the catalog stream */
+	struct placing placing;      /* finds the cluster-wide instance; sets cursor.owner */
 };
 
 static struct offers *get(struct mcp *m, struct provider *p, const char *name)
@@ -65,7 +68,7 @@ static void learn(struct offers *o, const struct port_reply *reply)
 	}
 }
 
-/* What it cannot say is asked again with a later tick: offers_settle(). */
+/* Handle a read of the catalog stream. catalog_sync_poll() retries failed reads on a later tick. */
 static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
 {
 	struct offers *o = CONTAINER_OF(a, struct offers, follow);
@@ -86,7 +89,7 @@ static void follow(struct offers *o)
 	o->place.stream = MCP_OFFERS;
 	o->place.awaits = true;
 	o->place.patient =
-	    true; /* with a node that stands still: see gateway/call/journal_read.c */
+	    true; /* tolerate a stalled owner; see call/journal_read.c */
 	o->follow.told = on_followed;
 	frontend_follow(o->mcp->frontend, &o->follow, &o->place);
 }
@@ -147,12 +150,11 @@ void offers_settle(struct mcp *m, struct provider *p, const char *name, bool her
 		find(o, 0);
 }
 
-/* --- To the others ------------------------------------------------------------------------------
- */
+/* Publishing */
 
-/* An event on its way; it may be the first, and make the session. */
+/* A catalog update being written. The first update also creates the upstream's session. */
 struct telling {
-	struct append append; /* first */
+	struct append append; /* must be the first member */
 	struct state_call making;
 };
 

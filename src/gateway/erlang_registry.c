@@ -1,11 +1,11 @@
-/* Tools, resources and prompts on Erlang nodes.
+/* Tools, resources and prompts provided by Erlang nodes.
  *
- * What such a node offers is kept in the replicated state (api/erlang_registry.h), in a session
- * that lives as long as it is used. Every node of the cluster reads it there, keeps a link of its
- * own to each Erlang node, and uses that session while the Erlang node answers. So its tools are
- * the same everywhere, stay when the node dies to which they were told, and go when nobody reaches
- * it. A node that saw it alive, and learns from its host that it is not any more, ends that session
- * at once. */
+ * Each Erlang node's registrations are replicated (api/erlang_registry.h) in a session that expires
+ * when idle. Every cluster node reads them from there, keeps its own link to each Erlang node, and
+ * refreshes the session while the Erlang node responds. The tools are therefore the same on all
+ * nodes, survive the failure of the node that they were registered with, and expire when no node
+ * can reach the Erlang node. A node that has seen it alive and then learns from its host that it
+ * has exited deletes the session immediately. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,36 +16,38 @@
 #include "replica/changes.h"
 
 enum {
-	LOOK_US = 3000000,  /* after each Erlang node, and after what all of them offer */
-	AGAIN_US = 1500000, /* ... and so soon after one that seems to have ended: an EPMD that has
-	                       just begun anew knows nobody for a second */
+	/* Interval between probes of each Erlang node, and between registry reloads. */
+	LOOK_US = 3000000,
+	/* Delay before confirming that an Erlang node has exited. A restarted EPMD lists no nodes
+	 * for about a second. */
+	AGAIN_US = 1500000,
 };
 
 struct beams {
 	struct mcp *mcp;
 	struct erlang *erlang;
-	struct frontend_ask page; /* what they offer, */
-	bool again;               /* ... which changed since it was asked for */
-	json_t *told;             /* ... as it was told last; owned */
+	struct frontend_ask page; /* reads the replicated registrations */
+	bool again;               /* the last query failed or may be out of date */
+	json_t *told;             /* result of the last query; owned */
 	int64_t asked_us;
 	struct queue lives;
 };
 
-/* An Erlang node, from its start to its end. */
+/* One incarnation of a registered Erlang node, from startup to exit. */
 struct life {
 	struct queue link;
 	struct beams *beams;
 	struct session_id session;
-	json_t *about; /* its "node" and "creation"; owned */
-	bool looking;  /* after it */
-	bool seen;     /* alive, by this node */
-	bool ended;    /* ... which it was not any more, when looked after last */
-	bool over;     /* nobody offers anything there any more; freed when it was looked after */
+	json_t *about; /* object with "node" and "creation"; owned */
+	bool looking;  /* a liveness probe is in flight */
+	bool seen;     /* a probe from this node has succeeded */
+	bool ended;    /* a probe has reported an exit since the last success */
+	bool over;     /* no longer registered; freed when the probe completes */
 	int64_t looked_us;
 	struct frontend_ask use;
 };
 
-/* --- Is it still there? -------------------------------------------------------------------- */
+/* --- Liveness probes ------------------------------------------------------------------------- */
 
 static void life_free(struct life *l)
 {
@@ -82,7 +84,7 @@ static void life_end(const struct life *l)
 	struct ending *e = calloc(1, sizeof *e);
 
 	if (e == NULL)
-		return; /* it ends by itself */
+		return; /* the session will expire instead */
 	e->mcp = l->beams->mcp;
 	e->call.id = l->session;
 	e->call.done = on_deleted;
@@ -134,7 +136,7 @@ static void on_lost(void *arg, const char *node)
 	}
 }
 
-/* --- What they offer ----------------------------------------------------------------------- */
+/* --- Registrations --------------------------------------------------------------------------- */
 
 static struct life *find_life(struct beams *b, const struct session_id *session)
 {
@@ -162,7 +164,7 @@ static void take_life(struct beams *b, const struct session_id *session, json_t 
 		return;
 	l = calloc(1, sizeof *l);
 	if (l == NULL)
-		return; /* the next page names it again */
+		return; /* retried on the next reload */
 	l->beams = b;
 	l->session = *session;
 	l->about = json_incref(about);
@@ -191,7 +193,7 @@ static void take_lives(struct beams *b, json_t *lives)
 	}
 }
 
-/* All of a kind, and tell this node's clients when it changed. */
+/* Replace the Erlang catalog entries of one kind, and notify local clients if they changed. */
 static void take_offers(struct beams *b, enum offer_kind kind, json_t *offers)
 {
 	const char *list = kind == OFFER_TEMPLATE ? "resources" : catalog_kind_name(kind);
@@ -208,8 +210,8 @@ static void take_offers(struct beams *b, enum offer_kind kind, json_t *offers)
 	catalog_remove(catalog, kind, o.provider);
 	json_object_foreach (offers, name, o.target) {
 		o.text = json_object_get(o.target, "text");
-		/* It was checked when it came; a name that this node's own file has is the file's.
-		 */
+		/* The entry was validated at registration. On a name conflict, the entry from this
+		 * node's configuration file wins. */
 		(void)!catalog_add(catalog, &o, why);
 	}
 	change = json_pack("{s:s}", "list", list);
@@ -264,12 +266,12 @@ void beams_tick(struct mcp *m)
 		if (!l->looking && now_us - l->looked_us >= LOOK_US)
 			look(l, now_us);
 	}
-	/* Those whose session ended by itself. */
+	/* Reload periodically to drop Erlang nodes whose sessions have expired. */
 	if (b->again || (!queue_empty(&b->lives) && now_us - b->asked_us >= LOOK_US))
 		ask(b);
 }
 
-/* --- Begin and end ------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 enum status beams_open(struct mcp *m, struct uv_loop_s *loop)
 {
@@ -303,7 +305,7 @@ void beams_close(struct mcp *m)
 
 	if (b == NULL)
 		return;
-	erlang_close(b->erlang); /* now nobody looks after anybody */
+	erlang_close(b->erlang); /* no probes are in flight after this */
 	while ((one = queue_front(&b->lives)) != NULL)
 		life_free(CONTAINER_OF(one, struct life, link));
 	json_decref(b->told);

@@ -1,4 +1,4 @@
-/* The MCP endpoint as a whole: its begin and end, its route, what time brings. */
+/* Gateway lifecycle, HTTP route handlers and periodic work. */
 #include "gateway/gateway.h"
 
 #include <stdlib.h>
@@ -75,7 +75,7 @@ json_t *mcp_greet(const struct mcp *m, enum mcp_version v)
 	return hello;
 }
 
-/* --- Servers of others ---------------------------------------------------------------------- */
+/* --- Upstream callbacks ---------------------------------------------------------------------- */
 
 static void on_server_log(void *arg, enum servers_weight weight, const char *text)
 {
@@ -84,7 +84,7 @@ static void on_server_log(void *arg, enum servers_weight weight, const char *tex
 	frontend_log(m->frontend, (char)('0' + weight), text);
 }
 
-/* Each node hears it from a process of its own. */
+/* Notify only local clients: each node learns of a list change from its own instance. */
 static void on_server_changed(void *arg, const char *list)
 {
 	json_t *change = json_pack("{s:s}", "list", list);
@@ -93,7 +93,7 @@ static void on_server_changed(void *arg, const char *list)
 	json_decref(change);
 }
 
-/* The client who wants to know may have his stream at another node. */
+/* Broadcast the update, because a subscriber's stream may be on another node. */
 static void on_server_updated(void *arg, const char *uri)
 {
 	mcp_announce(arg, NULL, uri);
@@ -109,7 +109,7 @@ static void on_server_told(void *arg, const char *name, json_t *lists)
 	offers_tell(arg, name, lists);
 }
 
-/* To the node, every second. */
+/* Send upstream statistics to the replica, at most once per second. */
 static void tell_figures(struct mcp *m)
 {
 	const int64_t now_us = frontend_now_us(m->frontend);
@@ -134,7 +134,7 @@ static int64_t on_server_time(void *arg)
 	return frontend_now_us(m->frontend);
 }
 
-/* --- Its life --------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 bool mcp_knows_tools(const void *arg)
 {
@@ -209,7 +209,8 @@ static void mcp_tick(void *arg)
 		servers_tick(m->config.servers);
 		tell_figures(m);
 	}
-	/* Nobody hears that there is no such tool as long as others may know it. */
+	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
+	 * know is not reported as unknown. */
 	frontend_hold(m->frontend, !mcp_knows_tools(m) && !m->refuses);
 }
 

@@ -1,9 +1,9 @@
-/* MCP over HTTP (modelcontextprotocol.io, "Streamable HTTP"): sessions and requests that any node
- * of the cluster goes on with.
+/* The MCP endpoint (MCP specification, "Streamable HTTP"). Any node of the cluster can continue any
+ * session or request.
  *
- * A request that takes longer, or changes something, has a record in its session's event streams
- * (mcp/journal.h). Its client reads that record, wherever it is connected; the node that works on
- * it writes it. When that node is lost, the next one to which the client comes takes over. */
+ * A slow or mutating call has a journal, which is an event stream in its session (mcp/journal.h).
+ * The node that executes the call writes the journal, and the node that the client is connected to
+ * reads it. If the executing node fails, the next node that the client connects to takes over. */
 #ifndef GATEWAY_GATEWAY_H
 #define GATEWAY_GATEWAY_H
 
@@ -20,48 +20,56 @@ struct mcp;
 struct programs;
 struct servers;
 
-/* Borrowed for the life of the mcp. */
+/* Gateway configuration. All pointers are borrowed and must outlive the gateway. */
 struct mcp_config {
 	struct catalog *catalog;
-	struct programs *programs; /* NULL: none */
-	struct servers *servers;   /* of others, as they are; NULL: none */
-	bool operators;            /* clients may look at this node as operators do */
-	bool open;                 /* who is not on this host may come without a token */
-	const char *token;         /* what clients have to show; "": nothing */
-	const char *hosts;         /* names of this service beside localhost, with commas between */
-	const char *secret;        /* that all nodes share: the cookie */
-	const char *node;          /* this one's name; NULL: Erlang nodes are not reached */
-	uint16_t epmd_port;        /* ... where they are asked for */
-	uint64_t session_ttl_ms;   /* a session that nobody uses ends after so long; 0: never */
+	struct programs *programs; /* tools backed by commands, or NULL */
+	struct servers *servers;   /* upstream MCP servers, or NULL */
+	bool operators;            /* expose this node's status as MCP tools */
+	bool open;                 /* accept remote clients even if no token is configured */
+	const char *token;         /* bearer token that clients must send; "" for none */
+	const char *hosts;         /* comma-separated host names besides localhost */
+	const char *secret;        /* secret shared by all nodes (the Erlang cookie) */
+	const char *node;          /* this node's name; NULL disables Erlang providers */
+	uint16_t epmd_port;        /* EPMD port used to look up Erlang nodes */
+	uint64_t session_ttl_ms;   /* session idle timeout; 0 disables expiry */
 };
 
+/* Create a gateway from a shallow copy of config. It starts serving when a frontend hosts it
+ * through gateway_service. Returns ST_OK or ST_NOMEM. Free *ret with gateway_free(). */
 CHECKED enum status mcp_new(const struct mcp_config *config, struct mcp **ret);
-void mcp_free(struct mcp *m); /* works on NULL */
+/* Free a gateway after its event loop has stopped. Does nothing if gw is NULL. */
+void mcp_free(struct mcp *m);
 
-/* Hosts the gateway on the HTTP thread. The service argument is a struct mcp. */
+/* Hosts the gateway on the HTTP thread. The service argument is a struct gateway. */
 extern const struct frontend_service_ops mcp_service;
 
-/* Who comes to the HTTP port, for all that is not everybody's. */
+/* Result of the access check for a protected HTTP endpoint. */
 enum mcp_entry {
-	ENTRY_OPEN,     /* may come: nothing has to be shown */
-	ENTRY_KNOWN,    /* ... showed the token */
-	ENTRY_UNKNOWN,  /* did not */
-	ENTRY_FOREIGN,  /* is on another host */
-	ENTRY_MISNAMED, /* means another service, or was sent by one */
+	ENTRY_OPEN,     /* allowed: no token is configured */
+	ENTRY_KNOWN,    /* allowed: the token is valid */
+	ENTRY_UNKNOWN,  /* denied: the token is missing or wrong */
+	ENTRY_FOREIGN,  /* denied: only local clients are accepted */
+	ENTRY_MISNAMED, /* denied: Host or Origin is not an allowed host */
 };
-/* browser: the token may come as a password, too, which browsers ask for and keep showing. */
+/* Check a request's peer address, Host, Origin and bearer token, without sending a response. If
+ * allow_basic is true, the token is also accepted as an HTTP Basic password, which browsers prompt
+ * for and resend. */
 enum mcp_entry mcp_entry(const struct mcp *m, uint64_t connection, const struct http_head *head,
                          bool browser);
 
-/* Names of what clients find in lists, as catalog_names() has them. */
+/* Return the names of the catalog entries that clients can list, as {"tools": {NAME: true, ...},
+ * ...}. Returns a new reference, or NULL if out of memory. */
 json_t *mcp_offers(const struct mcp *m);
 
-/* route.admit for the MCP paths: checks the peer address, Host, Origin and token. */
+/* The route.admit callback for the MCP paths. Checks the peer address, Host, Origin and token
+ * before the body is read. Returns false if it has already sent a response. */
 bool mcp_admit(struct frontend *f, uint64_t connection, const struct http_head *head);
-/* route.request for the MCP paths, for requests that mcp_admit() accepted. */
+/* The route.request callback for the MCP paths. Dispatches a request that gateway_admit() accepted
+ * to the handler for its HTTP method. */
 void mcp_request(struct frontend *f, uint64_t connection, const struct http_request *q);
 
-enum { MCP_BODY_MAX = 16 << 20 }; /* of a request: a large text and what is around it */
+enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */
 #define MCP_OLD_PATH "/sse"
 #define MCP_ROUTES                                                                      \
 	{"/mcp",                                                                        \

@@ -1,24 +1,26 @@
-/* What the files of the MCP endpoint share, and nobody else needs.
+/* Declarations private to src/gateway.
  *
- *   auth.c         who may come
- *   gateway/transport/post.c          a client's message: asks for its session, then does what it
- * says session_write.c         ... what changes the session gateway/transport/get.c        GET: the
- * session's own stream, and the rest of an answer gateway/transport/response.c      an answer of
- * HTTP, whole or as an event stream gateway/transport/sink.c          ... that leaves another way:
- * among others, or gateway/transport/legacy_sse.c           ... to a client of 2024-11-05
- *   gateway/call/append.c        events on their way into the log
- *   gateway/call/journal_index.c       where the record of a request is, and which make room
- *   gateway/call/call.c      a request from its begin to its end, at this node
- *   gateway/call/journal_write.c, _read.c, _ask.c  ... and its record
- *   gateway/call/notify.c  ... and what it says meanwhile
- *   gateway/call/forward.c  ... which another node may have to do
- *   catalog_sync.c        ... and what such servers offer, known at all nodes
- *   placement.c     at which node a server lives that remembers something
- *   gateway/transport/modern.c        requests without sessions
- *   gateway/call/tasks.c         ... and those that outlive their connection
- *   admin_tools.c      tools about this node
- *   subscriptions.c       lists and resources that changed
- *   erlang_registry.c        what Erlang nodes offer */
+ *   auth.c                  authentication, Host and Origin checks
+ *   session.c               session decoding
+ *   session_write.c         requests that modify a session
+ *   placement.c             assignment of stateful instances to nodes
+ *   catalog_sync.c          replication of upstream catalogs
+ *   subscriptions.c         list and resource change notifications
+ *   admin_tools.c           tools that report this node's status
+ *   erlang_registry.c       catalog entries provided by Erlang nodes
+ *   transport/post.c        POST: session lookup and message dispatch
+ *   transport/get.c         GET: session streams and resumption
+ *   transport/response.c    JSON and SSE responses
+ *   transport/sink.c        responses without their own connection
+ *   transport/legacy_sse.c  HTTP+SSE transport (MCP 2024-11-05)
+ *   transport/modern.c      sessionless requests (MCP 2026-07-28)
+ *   call/call.c             lifecycle of a call on this node
+ *   call/append.c           idempotent appends to event streams
+ *   call/journal_*.c        writing, reading, finding and evicting journals
+ *   call/input.c            input requests and their responses
+ *   call/notify.c           progress and log notifications
+ *   call/forward.c          forwarding calls to other nodes
+ *   call/tasks.c            calls that outlive their connection */
 #ifndef GATEWAY_INTERNAL_H
 #define GATEWAY_INTERNAL_H
 
@@ -40,57 +42,69 @@
 #include "provider/provider.h"
 
 enum {
-	MCP_HOLD_MS = 20,          /* an answer that takes longer becomes a stream */
-	MCP_PATIENCE_MS = 15000,   /* ... also to a client who will not come back */
-	MCP_RETRY_MS = 400,        /* a client whose stream broke comes back after so long */
-	MCP_AWAY_MIN_MS = 200,     /* ... whom this node cannot serve: so long at least, */
-	MCP_AWAY_MAX_MS = 1500,    /* ... and at most: others are there */
-	MCP_SILENCE_US = 15000000, /* a stream that says nothing is closed by many proxies */
-	MCP_KEPT_US = 300000000,   /* a record stays for so long after its end: clients that want
-	                              it come within seconds, or after a laptop woke up */
-	MCP_SAID_MAX = 1 << 20,    /* progress and messages that wait for their stream */
+	/* A read-only call that runs longer than this is journaled and its response switches to
+	 * SSE. */
+	MCP_HOLD_MS = 20,
+	/* Delay before a pending response switches to SSE if the client cannot resume streams. */
+	MCP_PATIENCE_MS = 15000,
+	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
+	MCP_RETRY_MS = 400,
+	/* Minimum reconnection delay sent to a client when this node is unavailable. */
+	MCP_AWAY_MIN_MS = 200,
+	/* Maximum of that delay. It is short because other nodes can serve the client. */
+	MCP_AWAY_MAX_MS = 1500,
+	/* Interval between SSE keep-alive comments. Many proxies close idle streams. */
+	MCP_SILENCE_US = 15000000,
+	/* How long a completed journal is retained. Clients resume within seconds, or after a
+	 * laptop wakes from sleep. */
+	MCP_KEPT_US = 300000000,
+	/* Maximum bytes of progress and log notifications buffered for one call. */
+	MCP_SAID_MAX = 1 << 20,
 	MCP_HOME_MS =
-	    3600000, /* questions to clients without a session can be answered for so long */
-	MCP_RECORDS_MAX = 192, /* of a session, open and ended; it has 256 streams */
-	MCP_BUCKETS = 1024,    /* of records in use at this node */
+	    3600000, /* Idle timeout of internal sessions. It limits how long a sessionless client can take to respond to an input request. */
+	/* Maximum active and completed journals in a session, which has 256 streams. */
+	MCP_RECORDS_MAX = 192,
+	MCP_BUCKETS = 1024,    /* Number of buckets in each of the gateway's hash tables. */
 };
 
 struct operators;
 struct beams;
 
+/* State of a node's MCP endpoint. Once opened, it is used only on the HTTP thread. */
 struct mcp {
 	struct mcp_config config;
-	struct operators *operators;         /* owned; NULL: none */
-	struct beams *beams;                 /* owned; NULL: none */
-	const char *instructions;            /* of ours, for clients at the beginning; NULL: none */
-	uint8_t key[PLACE_KEY_BYTES];        /* for digests of requests; the same at all nodes */
-	uint8_t forwards[FORWARD_KEY_BYTES]; /* ... for what they tell each other */
+	struct operators *operators;         /* owned; NULL if disabled */
+	struct beams *beams;                 /* owned; NULL if disabled */
+	const char *instructions;            /* configured text for the initialize result, or NULL */
+	uint8_t key[PLACE_KEY_BYTES];        /* HMAC key; same on all nodes */
+	uint8_t forwards[FORWARD_KEY_BYTES]; /* protects forwarded messages */
 	struct frontend *frontend;
-	struct later *patience; /* texts that come late become streams: proxies wait so long */
-	struct later *holds;    /* exchanges that are not recorded yet */
-	struct queue responses; /* event streams; who was silent for longest is in front */
-	struct queue records[MCP_BUCKETS]; /* of exchanges, by their stream */
-	struct queue feeds[MCP_BUCKETS];   /* of responses, by their session */
-	struct queue held;                 /* ... of those that have none */
-	struct queue hears;                /* responses that are told of changes */
-	struct frontend_ask changes;       /* ... which come from everywhere */
+	struct later *patience; /* calls waiting for SSE_UPGRADE_MS */
+	struct later *holds;    /* calls waiting for JOURNAL_DELAY_MS */
+	struct queue responses; /* open SSE responses, longest idle first */
+	struct queue records[MCP_BUCKETS]; /* hashed by journal stream ID */
+	struct queue feeds[MCP_BUCKETS];   /* GET responses, hashed by session ID */
+	struct queue held;                 /* calls that have no journal */
+	struct queue hears;                /* responses that receive change notifications */
+	struct frontend_ask changes;       /* follows the cluster-wide change stream */
 	struct frontend_place changes_place;
-	struct queue adrift;    /* ... of those whose record cannot be read now */
-	struct queue unwritten; /* struct append: events that could not be written */
-	struct queue outlets;   /* connections that are none: struct outlet */
-	struct queue ended;     /* of records to be removed, the oldest in front */
-	struct queue talks;     /* exchanges whose client hears at another node what they say */
-	struct queue placements[MCP_BUCKETS]; /* by their session */
-	int64_t figures_us;                   /* when the node was told what is measured of them */
-	bool closing;                         /* mcp_close() was called: start no more writes */
-	bool refuses;                         /* this node cannot say what those of others offer */
-	struct queue offers;                  /* of servers of others, as all nodes know them */
-	uint64_t process;                     /* this one, as the port tells it */
+	struct queue adrift;    /* calls whose journal read failed */
+	struct queue unwritten; /* struct append: writes to retry on the next tick */
+	struct queue outlets;   /* open struct response_sink */
+	struct queue ended;     /* completed journals to delete, oldest first */
+	struct queue talks;     /* forwarded calls with buffered notifications */
+	struct queue placements[MCP_BUCKETS]; /* hashed by session ID */
+	int64_t figures_us;                   /* when upstream statistics were last reported */
+	bool closing;                         /* gateway_close() was called: start no more writes */
+	bool refuses;                         /* the replica rejected the last catalog read */
+	struct queue offers;                  /* struct catalog_sync, one per upstream */
+	uint64_t process;                     /* cluster-wide ID of this process, from the replica */
 	size_t retained_bytes;                /* sum of all struct retained */
 	int64_t ticked_us;
 };
 
-/* What a client is told at the beginning: mcp_hello() with what this node has. */
+/* Build the result of `initialize` for protocol version v, including the instructions of the
+ * gateway and its upstreams. Returns a new reference. */
 json_t *mcp_greet(const struct mcp *m, enum mcp_version v);
 
 /* One holder's share of the node's memory budget for parsed requests. Zeroed: holds nothing. */
@@ -108,340 +122,438 @@ void retained_release(struct retained *r);
  * small messages. */
 bool retained_fits(const struct retained *r);
 
-/* --- guard.c ------------------------------------------------------------------------------- */
+/* --- Authentication (auth.c) ----------------------------------------------------------------- */
 
 enum { MCP_PRINCIPAL_MAX = 64 };
 
-/* Whose sessions are that clients without a token make: all of these are one principal. What
- * belongs to nobody is no client's. */
+/* The principal shared by all unauthenticated clients. It differs from the empty principal, whose
+ * sessions no client can access. */
 #define MCP_ANONYMOUS "anonymous"
-/* ... and those that a node makes to keep a request in: no client's either, and counted apart, so
- * that who begins sessions in a loop leaves room for them, and they for others. */
+/* The principal of the sessions that the gateway creates internally, for example to hold a
+ * sessionless call's journal. No client can access them. They have their own session quota, so
+ * client sessions and internal sessions cannot starve each other. */
 #define MCP_REQUESTS "requests"
 
-/* Whether this request may be answered at all; else it was refused. principal: whom sessions that
- * it makes belong to. */
+/* Authenticate a request. On success, store the caller's principal, which owns any session that the
+ * request creates, in ret_principal and return true. Returns false after sending 401, 403 or a CORS
+ * preflight response. */
 bool mcp_guard(struct mcp *m, uint64_t connection, const struct http_head *head,
                char ret_principal[MCP_PRINCIPAL_MAX]);
-/* Headers for browsers, ended with NULL; static. */
+/* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
 extern const struct http_field mcp_fields[];
 
-/* --- operator.c ---------------------------------------------------------------------------- */
+/* --- Admin tools (admin_tools.c) ------------------------------------------------------------- */
 
-/* Add tools about this node to the catalog. To be freed with free(). ST_NOMEM. */
+/* Add the tools erlmcp_status and erlmcp_explain to the catalog. On success, the caller releases
+ * *ret with free(). Returns ST_NOMEM if out of memory. */
 CHECKED enum status operators_open(struct mcp *m, struct operators **ret);
 
-/* --- What a session is ---------------------------------------------------------------------- */
+/* --- Sessions (session.c) -------------------------------------------------------------------- */
 
-/* Keys of a session that are ours begin with this. */
+/* Prefix of the keys that the gateway stores in a session. */
 #define MCP_KEYS      "mcp/"
 #define MCP_KEY_LEVEL "mcp/level"
-/* Capabilities of a client who had a session before it said who it is. */
+/* Session key for the capabilities of a legacy SSE client, whose session is created before it sends
+ * `initialize`. */
 #define MCP_KEY_CLIENT "mcp/client"
-/* ... and the uri of a resource whose changes it wants to hear of. */
+/* Prefix of the session keys that record resource subscriptions. The resource URI follows it. */
 #define MCP_KEY_RESOURCE "mcp/resource/"
-/* Its event stream for what belongs to no request. */
+/* IDs of a session's event streams. MCP_STREAM_SESSION carries messages to the client that belong
+ * to no call. */
 enum {
 	MCP_FEED = 1,
-	MCP_FORWARDS = 2,   /* what nodes tell each other: mcp/forwarded.h */
-	MCP_OFFERS = 3,     /* what a server offers that lives at one node: catalog_sync.c */
-	MCP_RECORD = 0x100, /* those of records have this bit */
+	MCP_FORWARDS = 2,   /* messages between nodes (mcp/forwarded.h) */
+	MCP_OFFERS = 3,     /* an upstream's catalog (catalog_sync.c) */
+	MCP_RECORD = 0x100, /* set in the ID of every journal stream */
 };
-/* Which process has what a server remembers for it: before the name of the server. */
+/* Prefix of the session keys that record which process owns a stateful upstream instance. The
+ * upstream's name follows it. */
 #define MCP_KEY_PLACE "mcp/place/"
 
 enum mcp_ability { CAN_SAMPLE = 1, CAN_ELICIT = 2, CAN_ROOTS = 4 };
 
+/* The attributes of a client's session that are needed to process its requests. */
 struct mcp_session {
 	struct session_id id;
 	enum mcp_version version;
-	unsigned abilities; /* of the client: enum mcp_ability, one bit each */
-	unsigned level;     /* messages below it are not wanted: mcp_level() */
+	unsigned abilities; /* bitmask of enum client_capability */
+	unsigned level;     /* minimum level sent to the client; see mcp_log_level_parse() */
 };
 
-/* Of RFC 5424, from 0 for debug to 7 for emergency; 8: none of these. */
+/* Convert the name of an RFC 5424 severity to a number from 0 ("debug") to 7 ("emergency"). Returns
+ * 8 for an unknown name. */
 unsigned mcp_level(const char *name);
-/* What a client declares, as bits. */
+/* Convert a client's "capabilities" object to a bitmask of enum client_capability. */
 unsigned mcp_abilities(const json_t *declared);
-/* False: it is another principal's, or none of ours. */
+/* Decode a session read from the replica into *ret. Returns false if it belongs to another
+ * principal or is not an MCP client session. */
 bool mcp_read_session(const struct session_id *id, struct port_session from, const char *principal,
                       struct mcp_session *ret);
 
-/* What a request wants of the tasks extension: gateway/call/tasks.c. */
+/* The operation of the MCP tasks extension that a request performs (call/tasks.c). */
 enum tasks_request { TASKS_NONE, TASKS_CREATE, TASKS_GET, TASKS_UPDATE, TASKS_CANCEL };
 
-/* --- response.c ----------------------------------------------------------------------------- */
+/* --- Responses (transport/response.c) -------------------------------------------------------- */
 
+/* A pending response to an MCP client: a single JSON body or an SSE stream. It is freed when it
+ * completes or the client disconnects. */
 struct response {
 	struct frontend_client client;
 	struct mcp *mcp;
 	enum mcp_version version;
-	bool streams;         /* its head is out, as an event stream */
-	bool open;            /* more may come than what its subscribers wait for */
-	bool old;             /* the stream of a client of 2024-11-05 */
-	int64_t asked_us;     /* when the request was here; 0: its answer has no end */
-	int64_t spoke_us;     /* when something was said on the stream last */
-	struct queue age;     /* in the mcp's, or alone */
-	struct queue waiting; /* subscribers */
-	uint64_t owner;       /* mcp_principal_digest() of the caller; task IDs are bound to it */
+	bool streams;         /* the SSE headers have been sent */
+	bool open;            /* stay open even when no calls are pending */
+	bool old;             /* uses the HTTP+SSE transport of MCP 2024-11-05 */
+	int64_t asked_us;     /* arrival time of the request; 0 for endless streams */
+	int64_t spoke_us;     /* time of the last write to the stream */
+	struct queue age;     /* in gateway.sse_responses, or unlinked */
+	struct queue waiting; /* struct subscriber, one per pending call */
+	uint64_t owner;       /* gateway_principal_digest() of the caller; task IDs are bound to it */
 
-	/* Of a request without a session, whose answer any node may give: */
-	json_t *id;             /* its own; owned; NULL: it has a session */
-	bool keeps;             /* its answer may be kept for a while */
-	uint64_t binding;       /* what it asks for, and who: modern_binding() */
-	struct session_id home; /* where it is kept that it began, by its Idempotency-Key; 0:
-	                           it has none, and a repeated one is another request */
-	json_t *token;          /* that names its progress; owned; NULL: it wants to hear of none */
-	json_t *answers;        /* that it brings; owned; or NULL */
-	uint32_t answering;     /* ... to this question of the record */
-	struct frontend_ask *back; /* ... where that is looked for; NULL: it is not */
+	/* For sessionless requests, which any node can complete: */
+	json_t *id;             /* JSON-RPC ID; owned; NULL if the client has a session */
+	bool keeps;             /* the client may cache the result */
+	uint64_t binding;       /* digest of the request and its caller */
+	/* Internal session derived from the Idempotency-Key header, used to detect retries. All
+	 * zero without that header, in which case a retry is a new request. */
+	struct session_id home;
+	json_t *token;          /* owned; NULL if progress was not requested */
+	json_t *answers;        /* sent with the request; owned; may be NULL */
+	uint32_t answering;     /* the journaled input request that they respond to */
+	struct frontend_ask *back; /* pending read for resumption, or NULL */
 
-	/* Of GET without a request: the session's own stream. */
-	struct queue hears;       /* in the mcp's, of those who hear of changes; or alone */
-	json_t *wanted;           /* ... of these; owned; NULL: of all */
-	json_t *changed;          /* resources of which it may want to hear; owned; or NULL */
-	enum tasks_request task;  /* what it wants of tasks */
-	struct queue feed;        /* in the mcp's, by session; or alone */
-	struct frontend_ask news; /* what comes on it */
-	struct frontend_ask use;  /* the session lives on */
+	/* For streams that belong to no call, such as a session's GET stream: */
+	struct queue hears;       /* in gateway.listeners, or unlinked */
+	json_t *wanted;           /* notifications to deliver; owned; NULL means all */
+	json_t *changed;          /* to check against subscriptions; owned; may be NULL */
+	enum tasks_request task;  /* requested task operation */
+	struct queue feed;        /* in gateway.session_streams, or unlinked */
+	struct frontend_ask news; /* waits for events on the session's stream */
+	struct frontend_ask use;  /* keeps the session alive; reads subscriptions */
 	struct frontend_place place;
 	int64_t used_us;
 };
 
-/* To a client who waits for his answer. NULL: no memory; he was told. */
+/* Create a response for the request pending on connection. It is freed when it completes or the
+ * client disconnects. If out of memory, send 503 and return NULL. */
 struct response *response_new(struct mcp *m, uint64_t connection, enum mcp_version version);
-/* Make it an event stream. */
+/* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */
 void response_begin(struct response *r);
-/* place: NULL: the event has no id. retry_ms: < 0: not said. */
+/* Send one SSE event on a streaming response. position becomes the event's "id" field and retry_ms
+ * its "retry" field. Pass NULL or a negative value, respectively, to omit them. */
 void response_event(struct response *r, const struct event_place *place, int retry_ms,
                     struct bytes_view data);
-/* What a request was answered: as an event, or all of the answer. r may be gone then. */
+/* Send the JSON-RPC response in text: as an SSE event if r is streaming, otherwise as the HTTP
+ * body. position is the SSE event ID, or NULL. May free r. */
 void response_final(struct response *r, const struct event_place *place, struct bytes_view text);
-/* The end, as soon as nobody waits any more: r may be gone then. */
+/* End the response and free r, unless it still waits for calls or has keep_open set. Sends 202 if
+ * nothing has been sent yet. */
 void response_close(struct response *r);
-/* Its client is answered by others from now on. Returns his connection; r is gone. */
+/* Free r without sending anything, and return its connection ID. The caller becomes responsible for
+ * responding on that connection. */
 uint64_t response_release(struct response *r);
-/* Another answer than the one that was wanted; r is gone. */
+/* Send a JSON-RPC error for request id and release r. If r is already streaming, the error is sent
+ * as an SSE event and http_status is ignored. */
 void response_refuse(struct response *r, unsigned code, const json_t *id, int error,
                      const char *why);
 
-/* The same to a request without a session, with data, which it takes. */
+/* Send a JSON-RPC error with a "data" member in response to a sessionless request, and release r.
+ * Takes ownership of data. */
 void response_refuse_with(struct response *r, unsigned code, int error, const char *why,
                           json_t *data);
 
-/* The same for a connection that has no response yet. */
+/* Send a JSON-RPC error on a connection that has no struct response. id is the request's ID, or
+ * NULL if unknown. */
 void mcp_refuse(struct mcp *m, uint64_t connection, unsigned code, const json_t *id, int error,
                 const char *why);
-/* No text: only the code. */
+/* Send an HTTP response with the given status and no body. */
 void mcp_done(struct mcp *m, uint64_t connection, unsigned code);
-/* Why this node cannot serve now, as a 503. */
+/* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
+ * executed and advises trying another node. id is the request's ID, or NULL. */
 void mcp_unable(struct mcp *m, uint64_t connection, const json_t *id, enum status st);
 
-/* --- outlet.c ----------------------------------------------------------------------------------
- */
+/* Response sinks (transport/sink.c) */
 
-/* A connection that is none: what is answered to it leaves another way. Embedded in who knows. */
+/* Destination for a response that has no HTTP connection of its own: an element of a JSON-RPC
+ * batch, or a response on a legacy SSE stream. Embed it in the owning struct, which ops->end()
+ * releases. */
 struct outlet {
 	struct mcp *mcp;
 	const struct outlet_ops *ops;
-	struct queue link; /* in the mcp's */
+	struct queue link; /* in gateway.sinks */
 };
+
+/* Callbacks that receive the output written to a response sink. */
 struct outlet_ops {
-	void (*begin)(struct outlet *o); /* it takes longer; may be NULL */
-	/* A message, in one line; empty: it still takes longer. */
+	void (*begin)(struct outlet *o); /* the response switched to SSE; may be NULL */
+	/* Deliver a single-line JSON-RPC message. An empty message is a keep-alive. */
 	void (*tell)(struct outlet *o, struct bytes_view message);
-	void (*end)(struct outlet *o); /* for o to be freed */
+	void (*end)(struct outlet *o); /* the response is complete; free the sink */
 };
-/* Returns its number. */
+/* Register a response sink and return a virtual connection ID for it, which gateway_send_response()
+ * and related functions accept. The sink must stay valid until ops->end() is called. */
 uint64_t outlet_open(struct mcp *m, struct outlet *o, const struct outlet_ops *ops);
+
+/* End every open response sink at shutdown. */
 void outlet_close_all(struct mcp *m);
 
-/* As frontend_answer() and so on, also for those. event: as it is written, data: the message in it;
- * empty: there is none. */
+/* Send a complete HTTP response. If connection identifies a response sink, deliver only the body
+ * and end the sink. */
 void mcp_answer(struct mcp *m, uint64_t connection, struct http_answer *a);
+
+/* Start an SSE response on an HTTP connection or response sink. */
 void mcp_begin(struct mcp *m, uint64_t connection, struct http_answer *head);
+
+/* Write one SSE event. An HTTP connection receives the encoded event. A response sink receives only
+ * data, the JSON-RPC message in the event, which is empty if there is none. */
 void mcp_event(struct mcp *m, uint64_t connection, struct bytes_view event, struct bytes_view data);
+
+/* End an SSE response on an HTTP connection or response sink. */
 void mcp_end(struct mcp *m, uint64_t connection);
 
-/* n messages came at once, and their answers leave together: a connection for each. False: no
- * memory. */
+/* Prepare to respond to a JSON-RPC batch of n messages. Stores one virtual connection ID per
+ * message in ret_connections; the responses sent to them are combined into one response on
+ * connection. Returns false if out of memory. */
 CHECKED bool batch_new(struct mcp *m, uint64_t connection, size_t n, uint64_t *ret_connections);
 
-/* --- append.c -------------------------------------------------------------------------------- */
+/* --- Stream appends (call/append.c) ---------------------------------------------------------- */
 
-/* An event on its way into a stream; first in what is allocated. All but the private part filled
- * in, then append_begin(). */
+/* An idempotent append of one event to a session's replicated stream. It must be at the start of a
+ * heap allocation, because append_free() frees it. Fill in the public fields, then call
+ * append_begin(). */
 struct append {
-	struct state_call call; /* private ... */
-	struct queue again;     /* in the mcp's, between two tries */
-	uint64_t id[2];         /* ... until here */
+	struct state_call call; /* private */
+	struct queue again;     /* private: in gateway.append_retry_queue */
+	uint64_t id[2];         /* private: deduplicates retries */
 	struct mcp *mcp;
-	struct frontend_place place; /* session and stream */
-	uint64_t keep;               /* newest events that stay; 0: all */
+	struct frontend_place place; /* session and stream to append to */
+	uint64_t keep;               /* number of newest events to retain; 0 retains all */
 	struct buf event;            /* owned */
 	bool marker;    /* create the dispatch marker with the ID place.session instead */
-	unsigned tries; /* so far */
-	/* What became of it: append_free(), or append_again() to try it a little later. */
+	unsigned tries; /* attempts made so far */
+	/* Called with the result of each attempt. Must call append_free() or append_retry(). */
 	void (*done)(struct append *a, enum status st, const struct store_answer *answer);
 };
+
+/* Assign the append a random request ID and submit it. a->done receives the result. */
 void append_begin(struct append *a);
+
+/* Resubmit an append on the next tick. It keeps its request ID, so the event is written at most
+ * once. */
 void append_again(struct append *a);
+
+/* Free an append and its event. No attempt may be in flight. */
 void append_free(struct append *a);
+
+/* Resubmit the appends queued by append_retry(). */
 void append_tick(struct mcp *m);
-void append_close_all(struct mcp *m); /* nothing is answered any more */
+/* Free the appends that await a retry, without invoking their callbacks. Called at shutdown. */
+void append_close_all(struct mcp *m);
 
-/* --- old.c: clients of 2024-11-05 ------------------------------------------------------------- */
+/* --- HTTP+SSE transport of MCP 2024-11-05 (transport/legacy_sse.c) --------------------------- */
 
+/* Handle GET /sse: open the event stream of an MCP 2024-11-05 client. */
 void old_get(struct mcp *m, uint64_t connection, const struct http_head *head,
              const char *principal);
-/* The session that a path for messages names. False: none. */
+/* Parse the session ID from the path of a POST to the legacy SSE message endpoint. Returns false if
+ * the path contains none. */
 bool old_session(const struct http_head *head, struct session_id *ret);
-/* A connection whose answers the session's client hears on its stream. 0: no memory. */
+/* Return a virtual connection ID whose responses are delivered on the session's legacy SSE stream,
+ * or 0 if out of memory. */
 uint64_t old_answers(struct mcp *m, const struct session_id *session);
-/* The address for messages, on its stream. */
+/* Send the "endpoint" event, which gives a legacy SSE client the URL to POST its messages to. */
 void old_tell_endpoint(struct response *r);
 
 /* The header, and the member in which a request within a session carries its value. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
-/* --- records.c ------------------------------------------------------------------------------ */
+/* --- Journal lookup and eviction (call/journal_index.c) -------------------------------------- */
 
-/* The record of an open request with this id, as JSON. False: there is none. */
+/* Find the journal of the unfinished call whose serialized JSON-RPC ID is id, and store its stream
+ * ID in *ret. Returns false if the session has no such call. */
 bool records_with_id(struct port_session session, struct bytes_view id, uint32_t *ret);
-/* Is the one in this stream open? */
+/* Return whether the given stream of the session holds the journal of an unfinished call. */
 bool records_has(struct port_session session, uint32_t stream);
-/* Where a request that changes something belongs. named: its client gave it a name of its own.
- * True: it is there already. */
+/* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
+ * Returns true if the stream already holds this call's journal, meaning that the request is a
+ * retry. Delivered and canceled calls match only if the client sent an idempotency key
+ * (has_key). */
 bool records_place(struct port_session session, uint64_t digest, bool named, uint32_t *ret);
-/* Remove what is over when the session fills up. */
+/* Delete the oldest completed journals of a session that has SESSION_JOURNALS_MAX streams or uses
+ * more than half of its byte quota. */
 void records_make_room(struct mcp *m, const struct session_id *id, struct port_session session);
 
-/* --- placement.c: at which node a server lives that remembers something -------------------------
- */
+/* Placement of stateful instances (placement.c) */
 
-/* Whose memory it is. */
+/* Identifies an instance of a stateful provider by the session or principal that it serves. */
 struct placement_of {
 	struct provider *provider;
 	struct mcp_session session;
 	struct call_owner owner;
 };
-/* Who wants to know; embedded. Zeroed, then told filled in. */
+/* A pending lookup of the node that owns a provider instance. Embed it in the caller's struct, zero
+ * it and set on_complete before calling placement_find(). */
 struct placing {
-	/* process: it lives there, perhaps from now on; 0: nobody can say, for this reason, which
-	 * may be asked again at once. */
+	/* Called with the owner's process ID, which may have just been assigned. On failure,
+	 * process is 0 and the status gives the cause. The callback may start another lookup. */
 	void (*told)(struct placing *p, uint64_t process, enum status why);
 	struct queue link; /* private */
 };
-/* lost: this process is; 0: none that is known. */
+/* Look up the process that owns a provider instance and report it to lookup->on_complete. This node
+ * claims the instance if it has no owner or if its owner is failed_owner, a process known to have
+ * failed (0 for none). */
 void placement_find(struct mcp *m, const struct placement_of *of, uint64_t lost,
                     struct placing *who);
+
+/* Return whether a lookup started with placement_find() has yet to complete. */
 bool placement_is_sought(const struct placing *who);
+
+/* Cancel a placement lookup without invoking its callback. Does nothing if it is not pending. */
 void placement_forget(struct placing *who);
-/* Its memory was begun here, and has not left. */
+/* Return whether the provider instance is currently attached to this node. Uses local state
+ * only. */
 bool placement_is_here(struct mcp *m, const struct placement_of *of);
-/* The process that has it, as the session was read just now; 0: not known. */
+/* Return the process that a freshly read session records as the owner of its instance of provider.
+ * Returns 0 if none is recorded or the provider does not have per-session instances. */
 uint64_t placement_known(struct port_session session, const struct provider *provider);
-/* The revision of the key that says so, which each move changes; 0: there is none. */
+/* Return the placement epoch that a session records for provider, or 0 if it has none. The epoch is
+ * the revision of the placement key, which changes whenever the instance moves. */
 uint64_t placement_known_epoch(struct port_session session, const struct provider *provider);
-/* The same as this node remembers it; 0: it is not here, or another principal's, or this node
- * cannot serve. */
+/* Return the placement epoch at which this node became the owner of a per-session instance. Returns
+ * 0 if the instance is not local, its session belongs to another principal, or this node is
+ * unavailable. */
 uint64_t placement_epoch(struct mcp *m, const struct placement_of *of, const char *principal);
-/* Tell that process. */
+/* Send f to the owner of a provider instance through a replicated stream, retrying until it is
+ * stored. Fills in the sender and upstream name in f, which is not retained. */
 void placement_tell(struct mcp *m, const struct placement_of *of, struct forward *f);
-/* A client wants to hear when a resource changes, or not any more. */
+/* Subscribe to or unsubscribe from a resource on the upstream instance that serves this client, on
+ * whichever node it runs. principal is from gateway_principal_digest(). Failures are not
+ * reported. */
 void placement_watch(struct mcp *m, const struct mcp_session *s, uint64_t principal,
                      const char *uri, bool wanted);
-/* The session that stands for a server with this name, for all clients. */
+/* Return the ID of the internal session that holds the named upstream's catalog and cluster-wide
+ * placement. The ID is the same on all nodes. */
 struct session_id placement_common_seat(const struct mcp *m, const char *name);
+
+/* Retry failed placement reads, and revalidate the ownership of cluster-wide instances if this node
+ * has stalled. Called on every gateway tick. */
 void placement_tick(struct mcp *m);
+
+/* Free all placement state at shutdown, without completing pending lookups. */
 void placement_close_all(struct mcp *m);
 
 /* Return true once the upstream catalog is available on this node. arg is the struct mcp. */
 bool mcp_knows_tools(const void *arg);
 
-/* Why a node that serves only just now cannot: !mcp_knows_tools(). */
+/* Error message for requests that arrive before a starting node has loaded the upstream
+ * catalogs. */
 #define MCP_READS_TOOLS "what MCP servers offer is being read: try again"
 
-/* --- offers.c: what servers of others offer, known at all nodes --------------------------------
- */
+/* Catalog replication (catalog_sync.c) */
 
-/* As struct servers_ops has them. */
+/* Keep this node's copy of the named upstream's replicated catalog up to date. If the upstream has
+ * a single cluster-wide instance that is not on this node (is_local), also ensure that some node
+ * runs it. Called periodically. */
 void offers_settle(struct mcp *m, struct provider *p, const char *name, bool here);
+
+/* Replicate the tool, prompt and resource lists of the named upstream to all nodes, asynchronously.
+ * lists is borrowed. */
 void offers_tell(struct mcp *m, const char *name, json_t *lists);
+
+/* Free the catalog replication state of all upstreams at shutdown. */
 void offers_close_all(struct mcp *m);
 
-/* --- exchange.c ----------------------------------------------------------------------------- */
+/* --- Calls (call/) --------------------------------------------------------------------------- */
 
-/* A client who waits for the end of an exchange. */
+/* Links a client's pending response to a call whose result it is waiting for. */
 struct subscriber {
 	struct queue in_response;
 	struct queue in_exchange;
 	struct response *response;
 	struct exchange *exchange;
-	struct event_place last; /* the last thing that the client was told */
+	struct event_place last; /* ID of the last event sent to the client */
 };
 
-/* Begin: root is the request's message, of which this takes a reference. r: where it is answered.
- * stream: of its record; 0: any. place: as placement_known() says. */
+/* Start a call to a catalog entry and send its result to r. root is the JSON-RPC request; the call
+ * adds its own reference. stream is the journal stream to use, or 0 for any. stored_owner is the
+ * result of placement_stored_owner(). */
 void exchange_begin(struct response *r, const struct mcp_session *s, json_t *root,
                     const struct offer *offer, uint32_t stream, uint64_t place);
-/* Another node has this request, and here is what it needs. Takes the message. */
+/* Accept a call forwarded by another node: append a claim to its journal, and execute the call if
+ * the claim wins. Takes ownership of root, the JSON-RPC request. */
 void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root);
-/* Go on with the one that has a record in this stream, behind a place in it. */
+/* Attach r to the journaled call that the SSE event ID `at` refers to, and deliver the events that
+ * follow that ID. */
 void exchange_resume(struct response *r, const struct mcp_session *s, const struct event_place *at);
-/* How far it is, as soon as this event of its record is known: tasks_told(). */
+/* Send r the status of the task journaled in stream, once the journal has been read up to the given
+ * event number. */
 void exchange_look(struct response *r, const struct mcp_session *s, uint32_t stream,
                    uint64_t event);
-/* The client left. Frees the subscriber. */
+/* Detach a disconnected client from its call and free s. If it was the last subscriber, this
+ * cancels a call that has no journal, or a streaming sessionless call that is not a task. */
 void exchange_leave(struct subscriber *s);
-/* The client does not want an answer any more; of one without a record. False: there is none. */
+/* Cancel the session's call with the given JSON-RPC ID, if it is on this node and has no journal.
+ * Returns false if there is no such call. */
 bool exchange_cancel(struct mcp *m, const struct session_id *session, const json_t *id);
-/* Its record goes. */
+/* Delete a call's journal stream, or the whole session if stream is 0. The deletion is asynchronous
+ * and failures are ignored. */
 void exchange_remove(struct mcp *m, const struct session_id *session, uint32_t stream);
-/* Go on with those that could not. */
+/* Do the periodic work for calls: flush notifications, retry failed journal reads and delete
+ * expired journals. */
 void exchange_tick(struct mcp *m);
+
+/* Stop and release all calls on this node at shutdown. */
 void exchange_close_all(struct mcp *m);
-/* Of the id and parameters of a request. */
+/* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
+ * nodes, so it can identify a retried request. */
 uint64_t exchange_digest(const struct mcp *m, const json_t *root);
 /* Return a keyed digest of a principal's name. It is the same on all nodes. */
 uint64_t mcp_principal_digest(const struct mcp *m, const char *principal);
-/* Return the owner of the provider instance that serves a client: its session, or its principal
- * (from mcp_principal_digest()) if it is sessionless or the provider is per user. clientInfo plays
- * no part, because the client chooses it. */
+/* Return the key that selects the provider instance for a client: its session, or its principal
+ * (from gateway_principal_digest()) if it is sessionless or the provider is per user. clientInfo is
+ * not used, because the client controls it. */
 struct call_owner mcp_owner(const struct provider *p, const struct mcp_session *s,
                             uint64_t principal);
 
-/* Of a tool; else its client was told what is wrong with them, and r is gone. */
+/* Validate the arguments of the tool call or prompt request in root. On failure, send the error to
+ * the client, free r and return false. */
 bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct offer *offer);
-/* completion/complete. */
+/* Handle a completion/complete request and send the result to r. */
 void mcp_complete_argument(struct response *r, const struct rpc_message *message);
-/* What a request is for: its method and name. NULL: code and why say what is wrong with it, or code
- * is 0: it is none of those that providers answer. */
+/* Return the catalog entry that the JSON-RPC request in root refers to. On failure, return NULL
+ * with a JSON-RPC error in *ret_code and *ret_message. NULL with *ret_code set to 0 means that
+ * providers do not handle this request. */
 const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_code,
                               const char **ret_why);
-/* The resource, or the template that fits. */
+/* Return the resource or resource template that matches uri, or NULL if there is none. */
 const struct offer *mcp_resource(const struct mcp *m, const char *uri);
 
-/* --- modern.c: 2026-07-28, where each request says all that it needs ----------------------------
- */
+/* Sessionless requests of MCP 2026-07-28 (transport/modern.c) */
 
-/* What it says of its client. */
+/* Return the client attributes that a sessionless request declares in its _meta. */
 struct mcp_session modern_client(const struct rpc_message *message);
-/* Does this one? */
+/* Return whether a request is sessionless: it has a protocol version in its _meta, or its
+ * MCP-Protocol-Version header is 2026-07-28. */
 bool modern_is(const struct http_head *head, const struct rpc_message *message);
+
+/* Handle a sessionless (MCP 2026-07-28) POST request. root is its parsed body. */
 void modern_post(struct mcp *m, uint64_t connection, const struct http_request *q, json_t *root,
                  const char *principal);
-/* text: the response to whoever asked first. r is gone. */
+/* Complete a sessionless request and free r. text is the JSON-RPC response to the request that
+ * started the call; it is sent with r's request ID instead. */
 void modern_final(struct response *r, struct bytes_view text);
-/* Answer with questions, and with what brings the answers to their place. r is gone. */
+/* Send an "input_required" result to a sessionless client and free r. requests is the serialized
+ * "inputRequests" object. The journal position (session, stream, event, input_number) is encoded in
+ * "requestState", so that any node can resume the call. */
 void modern_ask(struct response *r, const struct session_id *home, uint32_t stream, uint64_t event,
                 uint32_t question, struct bytes_view questions);
-/* The response ends: where it was to go on is not wanted any more. */
+/* Cancel the session read that modern_resume() started for r, if any. Called when r is freed. */
 void modern_forget(struct response *r);
-/* Is there an answer to each question? answers: NULL: there are none. */
+/* Return whether responses has a member for each input request in the serialized JSON object
+ * requests. responses may be NULL. */
 bool modern_covers(struct bytes_view questions, const json_t *answers);
 
-/* The session that a place names. */
+/* Return the ID of the session that holds the journal that a resume token refers to. */
 static inline struct session_id modern_home(const struct place *p)
 {
 	struct session_id home;
@@ -450,104 +562,142 @@ static inline struct session_id modern_home(const struct place *p)
 	return home;
 }
 
-/* As JSON, with what each result of this version has. Takes the result; r is gone. */
+/* Send result to a sessionless client, adding the fields that MCP 2026-07-28 requires in every
+ * result. Takes ownership of result and frees r. */
 void modern_answer(struct response *r, json_t *result);
-/* Read the place's session, then go on there: exchange_resume(), or exchange_look(). */
+/* Read the session that a resume token refers to, then attach r to the journaled call or report the
+ * task's status. */
 void modern_go_on(struct response *r, const struct mcp_session *client, const struct place *p);
-/* What the client lacks, as an error; r is gone. Takes it. */
+/* Reject a sessionless request with HTTP 400 because the client did not declare the capabilities
+ * listed in `required`. Takes ownership of `required` and frees r. */
 void modern_not_able(struct response *r, json_t *lacks);
 
-/* --- tasks.c: requests that outlive their connection, which their client asks after -------------
- */
+/* Tasks: calls that outlive their connection (call/tasks.c) */
 
-/* Is this request made a task? */
+/* Return whether a request may run as a task: the catalog entry allows it and the client declares
+ * the tasks extension. */
 bool tasks_wanted(const struct offer *offer, const struct rpc_message *message);
-/* It has a record now. r is gone. */
+/* Respond that a task has been created, and free r. token locates the task's journal, which must
+ * already exist. wall_ms is the creation time in Unix milliseconds. */
 void tasks_made(struct response *r, const struct place *p, int64_t wall_ms);
-/* tasks/get and so on. False: it is none of them. */
+/* Handle tasks/get, tasks/update or tasks/cancel. Returns false, without responding, for any other
+ * method. */
 bool tasks_take(struct response *r, const struct rpc_message *message);
 
-/* --- changes.c: what clients want to hear of, from all nodes to all nodes ------------------------
- */
+/* Change notifications (subscriptions.c) */
 
-/* what: "tools", "prompts", "resources"; uri: NULL, or of the resource that changed. */
+/* Notify subscribed clients on all nodes of a change. If uri is not NULL, that resource was
+ * updated. Otherwise list names the list that changed: "tools", "prompts" or "resources". */
 void mcp_announce(struct mcp *m, const char *what, const char *uri);
-/* Tell r from now on what it wants, an object such as {"toolsListChanged": true}; NULL: all, as a
- * session's own stream. It ends when its client leaves. */
+/* Send change notifications on r until its client disconnects. filter is an object such as
+ * {"toolsListChanged": true}, to which r adds a reference. NULL selects all list changes and the
+ * session's resource subscriptions. */
 void mcp_listen(struct response *r, json_t *wanted);
-/* What this node learned, to its own clients: {"list": what} or {"uri": of a resource}. */
+/* Notify the subscribed clients of this node only. change is {"list": NAME} or {"uri":
+ * RESOURCE_URI}. */
 void mcp_tell_clients(struct mcp *m, const json_t *change);
+
+/* Start following the cluster-wide change stream, unless a read is already pending. */
 void changes_tick(struct mcp *m);
 
-/* --- erlang.c: what Erlang nodes offer, the same at all nodes of the cluster
- * ----------------------
- */
+/* Erlang providers (erlang_registry.c) */
 
-/* ST_NOMEM. The other ones do nothing where there are none. */
+/* Start tracking the tools, resources and prompts that Erlang nodes register. If the gateway has no
+ * node name, this and the other erlang_registry functions do nothing. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status beams_open(struct mcp *m, struct uv_loop_s *loop);
-/* Somebody changed it. */
+/* Reload the registrations of Erlang nodes from the replica, asynchronously. Call this when they
+ * may have changed. */
 void beams_changed(struct mcp *m);
+
+/* Probe the registered Erlang nodes and reload their registrations when due. */
 void beams_tick(struct mcp *m);
+
+/* Close the links to Erlang nodes and stop probing them. Call erlang_registry_free() after the
+ * event loop has stopped. */
 void beams_close(struct mcp *m);
-void beams_free(struct mcp *m); /* once the loop has ended */
+/* Free the closed Erlang registry. The event loop must have stopped. */
+void beams_free(struct mcp *m);
 
-/* --- post.c, stream.c, write.c ---------------------------------------------------------------- */
+/* --- Request handlers (transport/get.c, transport/post.c, session_write.c) ------------------- */
 
+/* Handle GET /mcp: open the session's SSE stream, or resume a stream from Last-Event-ID. */
 void mcp_get(struct mcp *m, uint64_t connection, const struct http_head *head,
              const char *principal);
-/* The stream that a client wants, if it has this session. */
+/* A client's request to open or resume an SSE stream. The session has not been validated yet. */
 struct stream_wish {
 	struct session_id session;
-	struct event_place last; /* what the client has */
-	bool old;                /* it speaks 2024-11-05 */
+	struct event_place last; /* last event that the client received */
+	bool old;                /* the client uses MCP 2024-11-05 */
 };
+
+/* Look up the requested session and, if it belongs to principal, open or resume the SSE stream on
+ * connection. Otherwise send an error. */
 void mcp_open_stream(struct mcp *m, uint64_t connection, const char *principal,
                      const struct stream_wish *wish);
-/* Streams that stay open keep their sessions alive. */
+/* Reset the idle timeout of the session of a long-lived stream, so that it does not expire while r
+ * is open. Does nothing if it was refreshed recently. */
 void mcp_use_sessions(struct mcp *m, struct response *r);
+
+/* Handle an authenticated POST to the MCP endpoint: parse the JSON-RPC message or batch and
+ * dispatch it. */
 void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
               const char *principal);
 
-/* Make a session that is no client's, to keep something in. protocol: NULL: none. */
+/* Create the session call->id for the gateway's own data; clients cannot access it. protocol is the
+ * MCP version to record, or NULL. call->done receives the result. */
 void mcp_make_session(struct mcp *m, struct state_call *call, const char *protocol);
-/* Answered when it is stored. */
+/* Handle `initialize`: create a session owned by principal, and respond with its Mcp-Session-Id
+ * once it is committed. */
 void mcp_initialize(struct mcp *m, uint64_t connection, const struct rpc_message *message,
                     const char *principal);
+
+/* Handle DELETE /mcp: delete the session given by Mcp-Session-Id. Responds with 404 if it does not
+ * exist or belongs to another principal. */
 void mcp_delete(struct mcp *m, uint64_t connection, const struct http_head *head,
                 const char *principal);
+
+/* Handle logging/setLevel: store the level in the session and respond once it is committed. */
 void mcp_set_level(struct mcp *m, uint64_t connection, const struct mcp_session *s,
                    const struct rpc_message *message);
-/* `initialize` of a client that has this session already. */
+/* Handle `initialize` from a legacy SSE client, whose session already exists. Stores the client's
+ * capabilities and responds once they are committed. */
 void mcp_introduce(struct mcp *m, uint64_t connection, const struct mcp_session *s,
                    const struct rpc_message *message);
-/* wanted: false: not any more. */
+/* Handle resources/subscribe, or resources/unsubscribe if subscribe is false. Updates the session
+ * and the upstream, and responds once the session change is committed. */
 void mcp_subscribe(struct mcp *m, uint64_t connection, const struct mcp_session *s,
                    const char *principal, const struct rpc_message *message, bool wanted);
-/* An event into the record of one of the session's requests. id: of a request, which is answered
- * with nothing but that it is done; NULL: it was none. */
+/* Append e to a call's journal on behalf of a client. Once it is committed, respond with an empty
+ * result for JSON-RPC request id, or with 202 if id is NULL. */
 void mcp_append(struct mcp *m, uint64_t connection, const struct session_id *session,
                 uint32_t stream, const struct record_event *e, const json_t *id);
 
-/* The session that a request names. False: it was refused. */
+/* Parse the Mcp-Session-Id header into *ret. Returns false after sending 400 if the header is
+ * missing, or 404 if it is malformed. */
 bool mcp_session_header(struct mcp *m, uint64_t connection, const struct http_head *head,
                         struct session_id *ret);
 
-/* --- speculation.c ------------------------------------------------------------------------- */
+/* --- Speculative execution (call/speculation.c) ---------------------------------------------- */
 
-/* A call that has begun before its session was read. */
+/* A read-only call that was dispatched while its session lookup was still in flight. Its output is
+ * withheld until speculation_confirm(). */
 struct speculation {
-	struct exchange *exchange; /* NULL: none has */
-	uint64_t epoch;            /* of the memory that it works with */
+	struct exchange *exchange; /* NULL if no call was started */
+	uint64_t epoch;            /* placement epoch of the instance that executes it */
 };
 
-/* Begins a call that only reads, when this session's server is running here. Takes a reference. */
+/* Start the request in root without waiting for the session lookup, if it is read-only and the
+ * session's upstream instance runs on this node. The call adds its own reference to root. If the
+ * request is not eligible, the result's call is NULL. */
 struct speculation speculation_begin(struct mcp *m, const struct session_id *session,
                                      const char *principal, json_t *root);
-/* The session was read. True: the call is answered at r. False: there is none, or no longer, as the
- * server has moved. */
+/* Validate a speculative call against the session that has now been read. Returns true if the call
+ * will respond on r, or false if no call was started or it was discarded because the instance has
+ * moved. */
 bool speculation_confirm(struct speculation *s, struct response *r,
                          const struct mcp_session *session, const struct port_session *read);
-/* Nobody hears of it. No effect when there is none, or it was confirmed. */
+/* Cancel a speculative call and discard its output. Does nothing if no call was started or it has
+ * been confirmed. */
 void speculation_drop(struct speculation *s);
 
 #endif

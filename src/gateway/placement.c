@@ -1,10 +1,9 @@
-/* At which node a server lives that remembers something for its clients
- * (doc/decisions/0017-gateway.md).
+/* Assigns each instance of a stateful upstream to one node (doc/decisions/0017-gateway.md).
  *
- * A key of the session says which process that is, and is changed by compare-and-set: two nodes
- * never both believe it. Who gets a call and does not have the server forwards it, as an event in
- * the session's stream MCP_FORWARDS, which the one that has it follows. When that process is lost
- * the next one that needs it takes its place. */
+ * A session key holds the owner's process ID. It is updated by compare-and-set, so two nodes cannot
+ * both win a claim. Other nodes forward calls by appending them to the session's MCP_STREAM_FORWARD
+ * stream, which the owner follows. If the owner fails, the next node that needs the instance claims
+ * it. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,26 +14,26 @@
 #include "store/limits.h"
 #include "upstream/upstream.h"
 
-enum { FORWARDS_KEPT = 64 }; /* of a session; who has the server reads them at once */
+enum { FORWARDS_KEPT = 64 }; /* messages per session; the owner reads them immediately */
 
 struct placement {
 	struct queue link;
 	struct mcp *mcp;
 	struct placement_of of;
-	struct session_id seat; /* the session whose key it is */
-	bool here;              /* it lives at this node */
-	bool busy;              /* being read or changed */
-	bool rests;             /* it cannot be, until the next tick */
-	bool took;              /* the key may say that it lives here, and nobody has looked yet */
-	uint64_t lost;          /* a process that is */
-	uint64_t since;         /* HERE: revision of the key that says so */
-	char principal[MCP_PRINCIPAL_MAX]; /* HERE: whose session that is */
-	struct queue waiting;              /* struct placing */
+	struct session_id seat; /* session that stores the placement key */
+	bool here;              /* the instance is attached to this node */
+	bool busy;              /* a read or write of the key is in progress */
+	bool rests;             /* an operation failed; wait for the next tick */
+	bool took;              /* this node may be the owner; the key must be reread */
+	uint64_t lost;          /* a process known to have failed, or 0 */
+	uint64_t since;         /* if local: revision of the placement key */
+	char principal[MCP_PRINCIPAL_MAX]; /* if local: the session's principal */
+	struct queue waiting;              /* struct placement_lookup */
 	struct frontend_ask ask;
 	struct state_call take;
-	uint64_t taken_from;            /* the process that had it; 0: none */
-	struct frontend_ask follow;     /* HERE: what others forward, */
-	struct frontend_place forwards; /* ... from this place on */
+	uint64_t taken_from;            /* owner that this node's claim replaces, or 0 */
+	struct frontend_ask follow;     /* if local: waits for forwarded messages */
+	struct frontend_place forwards; /* position in MCP_STREAM_FORWARD */
 };
 
 static const struct provider_memory *memory_of(const struct placement *p)
@@ -45,9 +44,9 @@ static const struct provider_memory *memory_of(const struct placement *p)
 static void look(struct placement *p);
 static void follow(struct placement *p);
 
-/* --- Which there are ------------------------------------------------------------------------ */
+/* --- Placement table ------------------------------------------------------------------------- */
 
-/* No client's own, but made for this. */
+/* Return whether the placement is stored in an internal session rather than the client's. */
 static bool is_made(const struct placement_of *of)
 {
 	return of->provider->memory->common || of->owner.is_principal;
@@ -64,7 +63,8 @@ struct session_id placement_common_seat(const struct mcp *m, const char *name)
 	return seat;
 }
 
-/* A client's own session, or one that stands for a principal, or for all. */
+/* Return the session that stores a placement: the client's own, or an internal session for the
+ * principal or for the whole upstream. */
 static struct session_id seat_of(const struct mcp *m, const struct placement_of *of)
 {
 	struct session_id seat = of->session.id;
@@ -84,7 +84,7 @@ static struct queue *bucket_of(struct mcp *m, const struct session_id *seat)
 	return &m->placements[hash % MCP_BUCKETS];
 }
 
-/* NULL: there is none. */
+/* Return the table entry for the provider and session, or NULL if there is none. */
 static struct placement *find(struct mcp *m, const struct placement_of *of,
                               const struct session_id *seat)
 {
@@ -109,7 +109,7 @@ static struct placement *get(struct mcp *m, const struct placement_of *of)
 	if (p != NULL)
 		return p;
 	p = calloc(1, sizeof *p);
-	assert(p != NULL); /* see exchange_append() */
+	assert(p != NULL); /* out of memory is fatal; see gateway_call_append() */
 	p->mcp = m;
 	p->of = *of;
 	p->seat = seat;
@@ -127,8 +127,7 @@ static void let_go(struct placement *p)
 	free(p);
 }
 
-/* --- Living here -------------------------------------------------------------------------------
- */
+/* Local instances */
 
 static void leave(struct placement *p)
 {
@@ -148,7 +147,7 @@ static void act(struct placement *p, const struct forward *f)
 		if (f->since > p->since)
 			leave(p);
 	} else if (f->to != p->mcp->process) {
-		/* for who had it before */
+		/* Addressed to a previous owner; ignore it. */
 	} else if (f->type == FORWARD_REQUEST) {
 		exchange_take_up(
 		    p->mcp, f,
@@ -185,14 +184,15 @@ static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
 	} else if (reply->outcome == PORT_GONE) {
 		p->forwards.after = reply->first - 1;
 	} else if (reply->outcome == PORT_REFUSED) {
-		/* What all share may have another process soon. What belongs to one client is not
-		 * asked for anything here until it is known whether it still lives here. */
+		/* Another node may soon take over a cluster-wide instance, so detach it. A
+		 * per-client instance can stay: it receives no calls until its placement is
+		 * confirmed again. */
 		if (memory_of(p)->common)
 			leave(p);
 	} else if (reply->outcome != PORT_LATER) {
-		leave(p); /* its session is gone */
+		leave(p); /* the session no longer exists */
 	}
-	if (p->here && reply->outcome != PORT_REFUSED) /* else with the next tick */
+	if (p->here && reply->outcome != PORT_REFUSED) /* otherwise retry on the next tick */
 		follow(p);
 	let_go(p);
 }
@@ -205,7 +205,7 @@ static void follow(struct placement *p)
 	frontend_follow(p->mcp->frontend, &p->follow, &p->forwards);
 }
 
-/* What its client wants to hear of stands in the session: the server is told, as by the client. */
+/* Replay the resource subscriptions stored in the session to the upstream instance. */
 static void watch_again(struct placement *p, struct port_session session)
 {
 	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
@@ -225,7 +225,8 @@ static void watch_again(struct placement *p, struct port_session session)
 	}
 }
 
-/* session: as it is since this process has the key. */
+/* Attach the instance to this node. session must have been read after this process became the
+ * owner. */
 static void arrive(struct placement *p, struct port_session session, uint64_t since)
 {
 	const bool forgot = p->taken_from != 0 || p->since != 0;
@@ -243,16 +244,15 @@ static void arrive(struct placement *p, struct port_session session, uint64_t si
 	follow(p);
 }
 
-/* --- Where it lives ----------------------------------------------------------------------------
- */
+/* Owner lookup */
 
-/* process: 0: nobody can say. */
+/* Complete all pending lookups with the owner's process ID, or with 0 and an error status. */
 static void tell(struct placement *p, uint64_t process, enum status why)
 {
 	struct queue told;
 	struct queue *front;
 
-	/* Who is told may ask again. */
+	/* Use a temporary queue, because callbacks may start new lookups. */
 	queue_init(&told);
 	while ((front = queue_front(&p->waiting)) != NULL) {
 		queue_remove(front);
@@ -286,7 +286,7 @@ static void on_taken(struct state_call *call, enum status st, const struct store
 	if (st != ST_OK)
 		give_up(p, st);
 	else if (answer->result == RESULT_OK || answer->result == RESULT_CONFLICT)
-		look(p); /* perhaps somebody was faster */
+		look(p); /* another node may have won the claim */
 	else
 		give_up(p, ST_LIMIT);
 }
@@ -306,7 +306,7 @@ static void take(struct placement *p, uint64_t revision)
 	                                .expected = revision};
 	const uint64_t process = p->mcp->process;
 
-	/* Others send its calls here from now on, whether somebody waits here or not. */
+	/* Other nodes will forward calls here even if all local lookups are canceled. */
 	p->busy = p->took = true;
 	memset(&p->take, 0, sizeof p->take);
 	p->take.id = p->seat;
@@ -394,7 +394,7 @@ static void take_session(struct placement *p, const struct port_reply *reply)
 		return;
 	}
 	if (process != p->mcp->process || key.revision != p->since)
-		leave(p); /* also when it is back: it was elsewhere meanwhile */
+		leave(p); /* also if it moved away and back */
 	if (process == p->mcp->process && !p->here)
 		arrive(p, session, key.revision);
 	tell(p, process, ST_OK);
@@ -461,10 +461,9 @@ void placement_forget(struct placing *who)
 		queue_remove(&who->link);
 }
 
-/* --- Telling it --------------------------------------------------------------------------------
- */
+/* Messages to the owner */
 
-/* It is sent until it is stored: what is lost with its session was about that. */
+/* Retry until the message is stored. If its session no longer exists, the message is obsolete. */
 static void on_told(struct append *a, enum status st, const struct store_answer *answer)
 {
 	(void)answer;
@@ -480,7 +479,7 @@ void placement_tell(struct mcp *m, const struct placement_of *of, struct forward
 	const uint64_t random[2] = {frontend_random(m->frontend), frontend_random(m->frontend)};
 	struct append *a = calloc(1, sizeof *a);
 
-	assert(a != NULL); /* see exchange_append() */
+	assert(a != NULL); /* out of memory is fatal; see gateway_call_append() */
 	a->mcp = m;
 	a->place.session = seat_of(m, of);
 	a->place.stream = MCP_FORWARDS;
@@ -494,8 +493,7 @@ void placement_tell(struct mcp *m, const struct placement_of *of, struct forward
 	append_begin(a);
 }
 
-/* --- Time, and the end ---------------------------------------------------------------------------
- */
+/* Periodic work and shutdown */
 
 static void each(struct mcp *m, void (*act_on)(struct placement *p))
 {
@@ -519,7 +517,8 @@ static void tick(struct placement *p)
 		let_go(p);
 }
 
-/* While this node stood still another one may have taken what is there once in the cluster. */
+/* Detach a cluster-wide instance and schedule a reread of its placement, because another node may
+ * have claimed it while this node was stalled. */
 static void doubt(struct placement *p)
 {
 	if (!p->here || !memory_of(p)->common)
@@ -538,7 +537,8 @@ void placement_tick(struct mcp *m)
 	each(m, tick);
 }
 
-/* Whatever was asked has been refused, and who waits goes with its exchange. */
+/* Free a placement at shutdown. Its replica requests have already been rejected, and pending
+ * lookups are freed with their calls. */
 static void close_one(struct placement *p)
 {
 	queue_remove(&p->waiting);

@@ -1,4 +1,4 @@
-/* Resources whose changes a client wants to hear of: their server is told, wherever it lives. */
+/* Routes resource subscription changes to the node that owns the upstream instance. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +20,7 @@ static void on_watched(struct placing *p, uint64_t process, enum status why)
 	struct watching *w = CONTAINER_OF(p, struct watching, placing);
 	struct forward f = {.type = w->wanted ? FORWARD_WATCH : FORWARD_UNWATCH, .to = process};
 
-	(void)why; /* the next call finds it in the session */
+	(void)why; /* on failure, the next call restores the subscription from the session */
 	f.text = (struct bytes_view){(const uint8_t *)w->uri, strlen(w->uri)};
 	if (process == w->mcp->process && process != 0)
 		servers_watch(w->mcp->config.servers, &w->of.owner, w->uri, w->wanted);

@@ -1,4 +1,4 @@
-/* What the MCP endpoint knows of a session. */
+/* Decoding of MCP session IDs and session attributes. */
 #include <string.h>
 
 #include "gateway/internal.h"

@@ -1,4 +1,5 @@
-/* What clients of MCP change: each is answered when a majority has it. */
+/* MCP requests that modify a session. The response is sent once a quorum has committed the
+ * change. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +11,11 @@ struct write {
 	struct state_call call;
 	struct frontend_client client;
 	struct mcp *mcp;
-	bool left;       /* the client did: the answer is for nobody */
-	bool begins;     /* a session, whose id is told */
-	bool ends;       /* ... is over: official clients take a 202 for a failure */
-	json_t *id;      /* of the request; owned; NULL: it was none */
-	struct buf text; /* the result; empty: none */
+	bool left;       /* the client disconnected; send no response */
+	bool begins;     /* include Mcp-Session-Id in the response */
+	bool ends;       /* send 200: the official clients treat 202 as a failure */
+	json_t *id;      /* JSON-RPC request ID; owned; NULL if not a request */
+	struct buf text; /* serialized JSON-RPC result */
 };
 
 static void on_gone(struct frontend_client *c)
@@ -70,7 +71,8 @@ static void on_written(struct state_call *c, enum status st, const struct store_
 	free(w);
 }
 
-/* NULL: no memory, and the client was told. */
+/* Allocate a session write for the request on connection. If out of memory, send 503 and return
+ * NULL. */
 static struct write *write_new(struct mcp *m, uint64_t connection, const struct session_id *session,
                                const json_t *id)
 {
@@ -91,9 +93,9 @@ static struct write *write_new(struct mcp *m, uint64_t connection, const struct 
 	return w;
 }
 
-/* --- Sessions ------------------------------------------------------------------------------ */
+/* --- Creating and deleting sessions ---------------------------------------------------------- */
 
-/* What fits; of a client that has much to say about itself only its name and version. */
+/* Serialize clientInfo. If it exceeds SESSION_INFO_MAX, keep only its name and version. */
 static void put_info(struct buf *b, json_t *info)
 {
 	json_t *few;
@@ -207,7 +209,7 @@ void mcp_delete(struct mcp *m, uint64_t connection, const struct http_head *head
 	state_delete(frontend_state(m->frontend), &w->call);
 }
 
-/* --- In a session --------------------------------------------------------------------------- */
+/* --- Updating sessions ----------------------------------------------------------------------- */
 
 void mcp_set_level(struct mcp *m, uint64_t connection, const struct mcp_session *s,
                    const struct rpc_message *message)

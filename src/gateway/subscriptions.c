@@ -1,6 +1,6 @@
-/* Lists and resources that changed: whoever learns of it, at any node, tells all clients of the
- * cluster that want to hear of it (replica/changes.h). What is older than a client's stream it
- * learns by asking for the lists. */
+/* List and resource change notifications. The node that detects a change publishes it to subscribed
+ * clients on all nodes (replica/changes.h). Changes that predate a client's stream are not
+ * replayed; the client sees them when it requests the lists. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,7 +21,7 @@ void mcp_announce(struct mcp *m, const char *what, const char *uri)
 	buf_close(&b);
 }
 
-/* --- Telling clients ------------------------------------------------------------------------- */
+/* --- Notifying clients ----------------------------------------------------------------------- */
 
 static void notify(struct response *r, const char *method, json_t *params)
 {
@@ -45,7 +45,8 @@ static void tell_resource(struct response *r, const char *uri)
 	notify(r, "notifications/resources/updated", json_pack("{s:s}", "uri", uri));
 }
 
-/* What a session wants to hear of stands in it: another node may have been told. */
+/* Notify the client of the changed resources that it subscribes to. Subscriptions are read from the
+ * session because the client may have subscribed through another node. */
 static void on_subscriptions(struct frontend_ask *a, const struct port_reply *reply)
 {
 	struct response *r = CONTAINER_OF(a, struct response, use);
@@ -137,7 +138,7 @@ static void on_change(struct frontend_ask *a, const struct port_reply *reply)
 	if (reply->outcome == PORT_GONE)
 		m->changes_place.after = reply->first - 1;
 	else if (reply->outcome != PORT_EVENTS)
-		return; /* changes_tick() begins anew */
+		return; /* subscriptions_tick() restarts the read */
 	while (reply->outcome == PORT_EVENTS &&
 	       port_next_event(&c, &m->changes_place.after, &event)) {
 		json_t *change = json_loadb((const char *)event.at, event.len, 0, NULL);
@@ -150,16 +151,16 @@ static void on_change(struct frontend_ask *a, const struct port_reply *reply)
 	frontend_follow(m->frontend, &m->changes, &m->changes_place);
 }
 
-/* --- Following ------------------------------------------------------------------------------- */
+/* --- Following the change stream ------------------------------------------------------------- */
 
-/* From the newest one on: who listens knows the lists as they are. */
+/* Start following the change stream at its end, since listeners already have the current lists. */
 static void on_place(struct frontend_ask *a, const struct port_reply *reply)
 {
 	struct mcp *m = CONTAINER_OF(a, struct mcp, changes);
 	struct port_session from;
 	struct port_stream s;
 
-	if (reply->outcome == PORT_NO_SESSION) /* nothing ever changed */
+	if (reply->outcome == PORT_NO_SESSION) /* no change has been published yet */
 		m->changes_place.after = 0;
 	else if (reply->outcome != PORT_DONE || port_session(reply, &from) != ST_OK)
 		return;

@@ -51,7 +51,8 @@ bool balance_is_refusal(const void *answer, size_t len)
 	return len >= sizeof refusal - 1 && memcmp(answer, refusal, sizeof refusal - 1) == 0;
 }
 
-/* About the connection or the way that the body came, not about the request. */
+/* Return true for headers that describe the connection or the transfer of the body, and so must not
+ * be forwarded. */
 static bool is_of_the_way(const struct http_text *name)
 {
 	static const char *const names[] = {"Connection",        "Keep-Alive", "Content-Length",

@@ -1,13 +1,13 @@
-/* What a balancer decides, without sockets: which of several servers gets a request, and who gets
- * it next when that one did not answer.
+/* Load balancing policy: selects the server for a request, and the next one if it fails. Performs
+ * no I/O.
  *
- * Each server tells at /readyz whether it serves. Those that do get requests in turns; when none
- * does, any of them may, since it can at least say why. A request whose server died before the
- * first byte of its answer, or that was refused with 503, goes to the next one. The servers have to
- * know it again: by its session, or by the Idempotency-Key that it gets here (doc/mcp.md).
+ * Requests go round-robin to the servers that pass the /readyz health check. If none does, any
+ * server is used, since it can at least report the cause. A request is retried on the next server
+ * after a 503, or if its server fails before the first response byte. Servers recognize a retry by
+ * its session or by the Idempotency-Key added here (doc/mcp.md).
  *
- * One request a connection: the end of an answer is the end of its connection, so nobody has to
- * understand answers, and no client sends a request on a connection that is just being closed. */
+ * Each connection carries one request and closes after the response. The balancer therefore need
+ * not parse responses, and a client never sends a request on a connection that is being closed. */
 #ifndef HTTP_BALANCE_H
 #define HTTP_BALANCE_H
 
@@ -18,26 +18,32 @@
 #include "base/buf.h"
 #include "http/conn.h"
 
-enum { BALANCE_SERVERS_MAX = 16 }; /* as many as a cluster has members */
+enum { BALANCE_SERVERS_MAX = 16 }; /* the maximum cluster size */
 
+/* Round-robin state of the load balancer. The caller sets n_servers and updates healthy from its
+ * health checks. */
 struct balance {
 	unsigned n;
-	unsigned last; /* who got a request last */
+	unsigned last; /* index of the most recently selected server */
 	bool serves[BALANCE_SERVERS_MAX];
 };
 
-/* The answer to a check, head and all, as far as it came. True: it serves. While a leader is
- * elected nobody is ready, and all hold their requests until there is one: no reason to leave. */
+/* Return true if a raw, possibly partial /readyz response (including headers) shows that the server
+ * should receive requests. "no_leader" and "syncing" count as ready: during an election no node is
+ * ready, and all queue requests until there is a leader. */
 bool balance_is_ready(const void *answer, size_t len);
 
-/* Who gets a request that these servers (a bit each) had already; adds it to them. b->n: all who
- * could answer had it. They are forgotten: after a pause it may begin anew. */
+/* Select the next server round-robin, skipping those in the bitmask *tried. Returns its index and
+ * adds it to *tried. If all eligible servers have been tried, clears *tried and returns
+ * b->n_servers; the caller may start over after a delay. */
 unsigned balance_next(struct balance *b, uint32_t *tried);
 
-/* Whether an answer that begins so is a refusal that another server may not share: 503. */
+/* Return true if a raw HTTP response starts with status 503, so that the request should be retried
+ * on another server. */
 bool balance_is_refusal(const void *answer, size_t len);
 
-/* Append the request as a server gets it. key: tells it from all others; in quotes. */
+/* Serialize r into b for forwarding to a server, with "Connection: close". If r has no
+ * Idempotency-Key, add key as a quoted string; key must be unique to this request. */
 void balance_request_put(struct buf *b, const struct http_request *r, const char *key);
 
 #endif

@@ -16,7 +16,8 @@ static int digit(uint8_t c)
 	return -1;
 }
 
-/* A line of hexadecimal digits. Sets *used to its length. room: so much the body may grow. */
+/* Parse a hexadecimal chunk size line and set *used to the line's length. Returns ST_LIMIT if the
+ * size exceeds max_size. */
 static enum status take_length(struct http_chunked *c, const uint8_t *bytes, size_t len,
                                size_t room, size_t *used)
 {
@@ -58,7 +59,7 @@ static enum status take_data(struct http_chunked *c, const uint8_t *bytes, size_
 	return ST_OK;
 }
 
-/* CR LF. */
+/* Consume the CRLF that ends a chunk or the body. */
 static enum status take_end(struct http_chunked *c, const uint8_t *bytes, size_t len, size_t *used)
 {
 	if (len > 0 && bytes[0] != '\r')

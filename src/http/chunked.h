@@ -1,6 +1,6 @@
-/* A body in chunks, decoded strictly (RFC 9112, section 7.1): hexadecimal lengths, CR LF, no
- * extensions, no trailers. Nobody needs those, and lenient readers of them let requests be
- * smuggled. */
+/* Strict decoder for the chunked transfer coding (RFC 9112, section 7.1). It accepts only
+ * hexadecimal sizes and CRLF line endings. Extensions and trailers are rejected: they are not
+ * needed, and lenient parsing of them enables request smuggling. */
 #ifndef HTTP_CHUNKED_H
 #define HTTP_CHUNKED_H
 
@@ -11,20 +11,22 @@
 #include "base/status.h"
 
 enum http_chunk_state {
-	CHUNK_LENGTH, /* its line has not ended */
-	CHUNK_DATA,   /* left bytes of it are missing */
-	CHUNK_END,    /* the CR LF behind it */
-	CHUNK_LAST,   /* the empty line behind the last one */
+	CHUNK_LENGTH, /* reading the chunk size line */
+	CHUNK_DATA,   /* reading chunk data */
+	CHUNK_END,    /* expecting the CRLF after the data */
+	CHUNK_LAST,   /* expecting the empty line after the last chunk */
 	CHUNK_DONE,
 };
 
+/* Decoder state for one chunked HTTP body. Zero it before use. */
 struct http_chunked {
 	enum http_chunk_state state;
-	size_t left; /* CHUNK_DATA */
+	size_t left; /* unread bytes of the current chunk */
 };
 
-/* Decode what there is, append it to body, and tell how many bytes were used. ST_OK: the body has
- * ended; ST_AGAIN: more is needed; ST_MALFORMED; ST_LIMIT: longer than body may be. */
+/* Decode chunked input, append the data to body and store the number of bytes consumed in
+ * *ret_used. Returns ST_OK when the body is complete, ST_AGAIN if more input is needed,
+ * ST_MALFORMED for invalid framing, or ST_LIMIT if the data exceeds body's maximum size. */
 CHECKED enum status http_chunked_take(struct http_chunked *c, const uint8_t *bytes, size_t len,
                                       struct buf *body, size_t *ret_used);
 

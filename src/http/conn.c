@@ -52,8 +52,7 @@ void http_conn_close(struct http_conn *c)
 	memset(c, 0, sizeof *c);
 }
 
-/* Forget the content and its memory: thousands of connections have nothing to do most of the time.
- */
+/* Empty a buffer and free its memory, since thousands of connections may be idle at once. */
 static void let_go(struct buf *b)
 {
 	const size_t max = b->max;
@@ -75,7 +74,8 @@ static size_t left(const struct http_conn *c)
 	return c->out.len - c->taken;
 }
 
-/* Something will be appended to out. */
+/* Prepare to append output: discard the bytes already sent, and restart the send timeout if nothing
+ * is pending. */
 static void begin_out(struct http_conn *c, int64_t now_us)
 {
 	if (left(c) == 0)
@@ -84,7 +84,7 @@ static void begin_out(struct http_conn *c, int64_t now_us)
 	c->taken = 0;
 }
 
-/* When the last answer is on its way, what else comes is of no interest. */
+/* Once the final response is sent, discard further input until the client closes. */
 static void drain_when_sent(struct http_conn *c, int64_t now_us)
 {
 	if (c->state == HTTP_CONN_LAST && left(c) == 0)
@@ -93,7 +93,7 @@ static void drain_when_sent(struct http_conn *c, int64_t now_us)
 		conn_move(c, HTTP_CONN_CLOSED, now_us);
 }
 
-/* All of the answer is in out. */
+/* Finish the current request after its entire response has been queued. */
 static void answered(struct http_conn *c, int64_t now_us)
 {
 	if (buf_status(&c->out) != ST_OK) {
@@ -106,7 +106,8 @@ static void answered(struct http_conn *c, int64_t now_us)
 	conn_move(c, c->keep_alive ? HTTP_CONN_HEAD : HTTP_CONN_LAST, now_us);
 }
 
-/* Where the next request would begin is not known any more: this is the last answer. */
+/* Send an error response and then close the connection, because the start of the next request can
+ * no longer be determined. */
 static void refuse(struct http_conn *c, int64_t now_us, const struct http_refusal *r)
 {
 	char text[160];
@@ -151,7 +152,7 @@ static void take_head(struct http_conn *c, int64_t now_us)
 	size_t len;
 	enum status st;
 
-	/* RFC 9112, section 2.2: an empty line in front of a request is to be ignored. */
+	/* Ignore an empty line before the request line (RFC 9112, section 2.2). */
 	if (c->in.len >= 2 && memcmp(c->in.base, "\r\n", 2) == 0) {
 		buf_consume(&c->in, 2);
 		c->known = 0;
@@ -212,7 +213,7 @@ static enum status take_plain(struct http_conn *c, size_t *used)
 	return n < want ? ST_AGAIN : ST_OK;
 }
 
-/* Much has come since: it is not slow. */
+/* Restart the body timeout after every HTTP_READ_MAX bytes received. */
 static void note_progress(struct http_conn *c, int64_t now_us)
 {
 	if (c->body.len - c->body_known < HTTP_READ_MAX)
@@ -248,12 +249,12 @@ static void take_body(struct http_conn *c, int64_t now_us)
 	}
 }
 
-/* The peer has said all, and nothing of it is left to be done. */
+/* After EOF from the client, close the connection once no complete request remains. */
 static void end_when_ended(struct http_conn *c, int64_t now_us)
 {
 	if (!c->ended)
 		return;
-	/* Half a request is none; answers that are on their way are still taken. */
+	/* An incomplete request is discarded, but queued responses are still sent. */
 	if (c->state == HTTP_CONN_HEAD && left(c) > HTTP_AHEAD_MAX)
 		return;
 	if (c->state == HTTP_CONN_HEAD && left(c) > 0)
@@ -271,7 +272,7 @@ enum http_conn_state http_conn_next(struct http_conn *c, int64_t now_us)
 {
 	if (c->ended && http_conn_is_awaited(c))
 		conn_move(c, HTTP_CONN_CLOSED, now_us);
-	/* A peer that does not take its answers gets no more of them made. */
+	/* Backpressure: parse no further requests while the client is not reading its responses. */
 	if (c->state == HTTP_CONN_HEAD && left(c) <= HTTP_AHEAD_MAX)
 		take_head(c, now_us);
 	if (c->state == HTTP_CONN_BODY)
@@ -303,7 +304,8 @@ bool http_conn_is_idle(const struct http_conn *c)
 	return c->state == HTTP_CONN_HEAD && c->keep_alive && c->in.len == 0 && left(c) == 0;
 }
 
-/* An answer whose fields would break out of their lines is not given. */
+/* If the response has an invalid header, which could allow header injection, send 500 instead and
+ * return true. */
 static bool is_refused(struct http_conn *c, int64_t now_us, const struct http_answer *answer)
 {
 	static const struct http_refusal unsound = {500, "a field of the answer is malformed"};
@@ -321,7 +323,7 @@ void http_conn_answer(struct http_conn *c, int64_t now_us, const struct http_ans
 	assert(c->state == HTTP_CONN_DECIDE || c->state == HTTP_CONN_ASKED);
 	if (is_refused(c, now_us, answer))
 		return;
-	/* A body that nobody wanted would be taken for the next request. */
+	/* An unread body would be parsed as the next request. */
 	if (c->state == HTTP_CONN_DECIDE && (h->chunked || h->length > 0))
 		c->keep_alive = false;
 	c->keep_alive = c->keep_alive && !answer->close;
@@ -393,7 +395,7 @@ void http_conn_sent(struct http_conn *c, int64_t now_us, size_t n)
 		return;
 	let_go(&c->out);
 	c->taken = 0;
-	/* Until now it had something else to do. */
+	/* The input timeout starts now, since the client was busy reading the response. */
 	c->since_us = now_us;
 	drain_when_sent(c, now_us);
 }

@@ -1,25 +1,25 @@
-/* One connection of an HTTP/1.1 server, without its socket: bytes in, requests out; answers in,
- * bytes out. Time is data.
+/* State machine for one HTTP/1.1 server connection. It parses input into requests and serializes
+ * responses. Performs no I/O; the caller supplies the time.
  *
- *   HEAD --head whole--> DECIDE --accepted--> BODY --body whole--> ASKED --begin--> STREAM
- *    ^                     |                                         |                |
- *    +------ answered -----+---------------- answered ---------------+---- its end ---+
+ *   HEAD --parsed--> HEAD_DONE --accepted--> BODY --complete--> HANDLING --begin--> STREAM
+ *    ^                   |                                         |                  |
+ *    +---- responded ----+--------------- responded ---------------+------ ended -----+
  *
- *   all of them -- refused, too late, or the last answer --> LAST --taken--> DRAIN --> CLOSED
+ *   any of these --error, timeout or final response--> CLOSING --sent--> DRAIN --> CLOSED
  *
- * The owner decides when the head is there: it accepts a body of some length, or answers at once.
- * The answer to a whole request may come at any later time, and in pieces. One request at a time:
- * what a peer sends ahead waits, up to a limit, and is then not read (http_conn_reads()), so
- * pipelining costs bounded memory. What is empty holds no memory.
+ * Once the headers are parsed, the caller either accepts a body up to some size or responds
+ * immediately. The response to a complete request may be sent at any later time, and may be
+ * streamed. Requests are handled one at a time. Pipelined input is buffered up to a limit and then
+ * no longer read (http_conn_read_capacity()), so memory use is bounded. Empty buffers are freed.
  *
- * Who ends its side while it waits for a long answer has left, as nginx (499) and Go see it: TCP
- * does not tell a client that is gone from one that only has no more to say. Short answers are sent
- * all the same: `printf ... | nc` wants them.
+ * A client that half-closes while waiting for a long-running response is treated as disconnected,
+ * as in nginx (499) and Go, because TCP cannot distinguish the two cases. Short responses are still
+ * sent, so that `printf ... | nc` works.
  *
- * Who is slow on purpose is cut off by http_conn_tick(): limits.h has the times. A stream on which
- * nothing is said waits for nobody. After the last answer the peer's bytes are read and dropped for
- * a moment, because closing a socket with unread bytes resets the connection and may take the
- * answer away. */
+ * http_conn_tick() disconnects slow clients, using the timeouts in limits.h. An idle response
+ * stream has no timeout. After the final response, input is briefly read and discarded (lingering
+ * close), because closing a socket with unread data resets the connection and can lose the
+ * response. */
 #ifndef HTTP_CONN_H
 #define HTTP_CONN_H
 
@@ -40,99 +40,123 @@ enum http_conn_state {
 	HTTP_CONN_STATES
 };
 
-/* What the peer has to do before anything goes on. */
+/* What an HTTP connection is waiting for the client to do. Determines which timeout applies. */
 enum http_wait {
-	HTTP_WAIT_NONE,    /* nothing: it waits for us */
-	HTTP_WAIT_REQUEST, /* ask */
-	HTTP_WAIT_HEAD,    /* send the rest of a head */
-	HTTP_WAIT_BODY,    /* ... of a body */
-	HTTP_WAIT_TAKE,    /* take what it was answered */
-	HTTP_WAIT_END,     /* hang up */
+	HTTP_WAIT_NONE,    /* nothing; the client is waiting for the server */
+	HTTP_WAIT_REQUEST, /* start a request */
+	HTTP_WAIT_HEAD,    /* send the rest of the headers */
+	HTTP_WAIT_BODY,    /* send the rest of the body */
+	HTTP_WAIT_TAKE,    /* read the pending output */
+	HTTP_WAIT_END,     /* close the connection */
 	HTTP_WAITS
 };
 
-/* It may take so long, in microseconds. */
+/* Client timeout for each kind of wait, in microseconds. */
 extern const int64_t http_wait_max_us[HTTP_WAITS];
 
-/* What is to become of a request. */
+/* Per-request limits, chosen by the handler once it has seen the headers. */
 struct http_terms {
-	size_t body_max; /* a longer body is refused, with 413; up to HTTP_BODY_MAX */
-	bool is_long;    /* its answer may take long, or be a stream */
+	size_t body_max; /* bytes, at most HTTP_BODY_MAX; larger bodies get 413 */
+	bool is_long;    /* the response may be slow or streamed */
 };
 
+/* A parsed HTTP request with its decoded body. It points into the connection's buffers and is valid
+ * until the response starts. */
 struct http_request {
 	struct http_head head;
 	const uint8_t *body;
 	size_t body_len;
 };
 
+/* Protocol state and buffers of one HTTP/1.1 server connection. The caller owns the socket. */
 struct http_conn {
-	enum http_conn_state state;   /* moved only by conn_move() */
-	struct buf in;                /* received, not looked at yet */
-	size_t known;                 /* of in, looked at without finding the end of a head */
-	struct buf text;              /* bytes of the head that the request's texts point to */
-	struct buf body;              /* decoded */
-	size_t body_known;            /* of it, when since_us was set */
-	struct http_request *request; /* from DECIDE until it is answered, else NULL */
+	enum http_conn_state state;   /* changed only by conn_transition() */
+	struct buf in;                /* unparsed input */
+	size_t known;                 /* input bytes already searched for the end of the headers */
+	struct buf text;              /* raw request head, which request->head points into */
+	struct buf body;              /* decoded request body */
+	size_t body_known;            /* body length when wait_since_us was last set */
+	struct http_request *request; /* set from HEAD_DONE until the response starts */
 	struct http_chunked chunked;
-	struct buf out;   /* to be sent */
-	size_t taken;     /* of out, was sent */
-	bool ended;       /* the peer sends no more */
-	bool keep_alive;  /* of the latest request; false before the first */
-	bool is_long;     /* the request's answer */
-	bool bare;        /* STREAM: only its head is wanted */
-	bool in_chunks;   /* STREAM */
-	int64_t since_us; /* since when the peer is waited for, unless it has an answer to take */
-	int64_t sent_us;  /* when something of out was taken last, or out was empty */
+	struct buf out;   /* serialized output */
+	size_t taken;     /* output bytes already sent */
+	bool ended;       /* the client has closed its sending side */
+	bool keep_alive;  /* set by the latest request; false before the first */
+	bool is_long;     /* the current response may be slow or streamed */
+	bool bare;        /* the stream responds to a HEAD request */
+	bool in_chunks;   /* the stream uses chunked encoding */
+	int64_t since_us; /* start of the current wait for client input */
+	int64_t sent_us;  /* when output last made progress or was last empty */
 };
 
-/* close releases the memory; it works on a zeroed connection. */
+/* Initialize a new connection at monotonic time now_us. Release it with http_conn_close(). */
 void http_conn_init(struct http_conn *c, int64_t now_us);
+
+/* Free the connection's buffers and request. Safe to call on a zeroed struct. */
 void http_conn_close(struct http_conn *c);
 
-/* So many bytes may be read now. */
+/* Return the maximum number of bytes to pass to http_conn_feed() now. If it is 0, stop reading from
+ * the socket. */
 size_t http_conn_reads(const struct http_conn *c);
-/* These came, not more than that. */
+/* Buffer bytes received from the client, for http_conn_advance() to parse. len must not exceed
+ * http_conn_read_capacity(). */
 void http_conn_take(struct http_conn *c, int64_t now_us, const uint8_t *bytes, size_t len);
-/* The peer will send no more. */
+/* Record that the client has closed its sending side of the connection. */
 void http_conn_ended(struct http_conn *c);
 
-/* Go on as far as possible. DECIDE: request->head is there, to be accepted or answered. ASKED: all
- * of the request is, to be answered, or answered in pieces. */
+/* Process buffered input as far as possible and return the new state. In HTTP_CONN_HEAD_DONE,
+ * c->request->head is valid and the caller must accept the body or respond. In HTTP_CONN_HANDLING,
+ * the request is complete and the caller must respond or begin a stream. */
 enum http_conn_state http_conn_next(struct http_conn *c, int64_t now_us);
-/* Whether the peer, if it ended its side now, would have left. */
+/* Return true if a streamed or long-running response is in progress, so that EOF from the client
+ * counts as a disconnect. */
 bool http_conn_is_awaited(const struct http_conn *c);
-/* Whether http_conn_next() would go on. */
+/* Return true if http_conn_advance() can make progress without further input. */
 bool http_conn_is_ready(const struct http_conn *c);
 
 /* Whether the connection is being kept alive between requests, with nothing left to read or send.
  * False for a new connection, whose first request is presumably on its way. */
 bool http_conn_is_idle(const struct http_conn *c);
 
-/* Take its body. */
+/* Start reading the request body, sending "100 Continue" if the client is waiting for it. Responds
+ * with 413 if the body exceeds limits->body_max. The state must be HTTP_CONN_HEAD_DONE. */
 void http_conn_accept(struct http_conn *c, int64_t now_us, const struct http_terms *terms);
-/* The request ends with each of these. */
+/* Queue a complete response and free c->request. The response is copied; if its headers are
+ * invalid, 500 is sent instead. The state must be HTTP_CONN_HEAD_DONE or HTTP_CONN_HANDLING. */
 void http_conn_answer(struct http_conn *c, int64_t now_us, const struct http_answer *answer);
+
+/* Begin a streamed response with the status, headers and initial body in head, and free c->request.
+ * Continue with http_conn_write() and http_conn_end_stream(). The state must be
+ * HTTP_CONN_HANDLING. */
 void http_conn_begin(struct http_conn *c, int64_t now_us, const struct http_answer *head);
-/* ... with what the owner writes as it is, head and all; the connection ends with it. */
+/* Begin a raw response and free c->request. The caller supplies all bytes, including the status
+ * line and headers, with http_conn_write(). The connection closes after the response. */
 void http_conn_pass(struct http_conn *c, int64_t now_us);
-/* More of the answer that has begun, and its end. No effect when the connection broke. */
+/* Queue more data for a streamed or passthrough response. Does nothing if the connection has
+ * failed. */
 void http_conn_write(struct http_conn *c, int64_t now_us, const void *bytes, size_t len);
+
+/* Finish a streamed or passthrough response. Does nothing if the connection has failed. */
 void http_conn_end(struct http_conn *c, int64_t now_us);
 
-/* Bytes to be sent, *ret_len of them. */
+/* Return the output waiting to be sent, or NULL if there is none, and store its length in *ret_len.
+ * Report progress with http_conn_consume_output(). */
 const uint8_t *http_conn_out(const struct http_conn *c, size_t *ret_len);
-/* n of these were taken by the peer, or by the system for it. */
+/* Discard the first n bytes of pending output after they were written to the socket. n must be
+ * positive. */
 void http_conn_sent(struct http_conn *c, int64_t now_us, size_t n);
 
-/* What the peer has to do, and since when; *ret_since_us is untouched when it is nothing. */
+/* Return what the connection is waiting for the client to do, and store the start of the wait in
+ * *ret_since_us. For HTTP_WAIT_NONE, *ret_since_us is unchanged. */
 enum http_wait http_conn_waits(const struct http_conn *c, int64_t *ret_since_us);
-/* Time passed: a peer that is too slow is answered, or closed. */
+/* Enforce client timeouts; call periodically. An incomplete request gets a 408 response. Any other
+ * timeout closes the connection. */
 void http_conn_tick(struct http_conn *c, int64_t now_us);
 
-/* Bytes of memory that it holds beside itself. */
+/* Return the number of bytes allocated for the connection's buffers. */
 size_t http_conn_held(const struct http_conn *c);
-/* Memory is short: what this one is in the midst of sending or taking ends here. False: nothing. */
+/* Shed load under memory pressure: reject a request body in progress with 503, or close the
+ * connection if its unsent output exceeds HTTP_OUT_HIGH_WATER. Returns false if neither applies. */
 bool http_conn_shed(struct http_conn *c, int64_t now_us);
 
 #endif

@@ -19,7 +19,8 @@ static enum status too_long(const uint8_t *bytes, size_t len, struct http_refusa
 	return refuse(r, ST_LIMIT, 431, "the headers are too long");
 }
 
-/* True when the byte at i may stand there: lines end in CR LF and do not begin with a blank. */
+/* Return true if the byte at i is valid in its position. Lines must end in CRLF, must not start
+ * with whitespace and must not contain control characters other than tab. */
 static bool fits_line(const uint8_t *bytes, size_t len, size_t i)
 {
 	const uint8_t c = bytes[i];
@@ -39,7 +40,7 @@ enum status http_head_length(const uint8_t *bytes, size_t len, size_t known, siz
 	const size_t looked = len < HTTP_HEAD_MAX ? len : HTTP_HEAD_MAX;
 	size_t i;
 
-	/* The last one once more: what may follow it was not known. */
+	/* Recheck the last scanned byte, whose validity may depend on the byte after it. */
 	for (i = known > 0 ? known - 1 : 0; i < looked; i++) {
 		if (!fits_line(bytes, len, i))
 			return refuse(refusal, ST_MALFORMED, 400,
@@ -53,16 +54,17 @@ enum status http_head_length(const uint8_t *bytes, size_t len, size_t known, siz
 	return looked < HTTP_HEAD_MAX ? ST_AGAIN : too_long(bytes, looked, refusal);
 }
 
-/* --- The library: everything of http_parser.h is between here and the next line ---------- */
+/* --- http_parser adapter: the only section that uses the library ----------------------------- */
 
 struct reading {
 	struct http_head *head;
 	struct http_text target;
-	bool in_value; /* the last piece was of a header's value */
+	bool in_value; /* the previous callback was for a header value */
 	bool too_many;
 };
 
-/* A piece that continues the one before: the whole head is in one piece of memory. */
+/* Extend t to include the next fragment. Fragments are adjacent because the whole head is in one
+ * buffer. */
 static void extend(struct http_text *t, const char *at, size_t len)
 {
 	if (t->at == NULL)
@@ -103,7 +105,7 @@ static int on_value(http_parser *p, const char *at, size_t len)
 	return 0;
 }
 
-/* Neither a body nor another request is for the library. */
+/* Stop after the headers, so that the library parses neither the body nor the next request. */
 static int on_end(http_parser *p)
 {
 	http_parser_pause(p, 1);
@@ -139,7 +141,8 @@ static enum status library_refusal(enum http_errno error, const struct reading *
 	}
 }
 
-/* Path and query of a target in origin or absolute form. */
+/* Extract the path and query from a request target in origin or absolute form. Returns false if it
+ * is malformed. */
 static bool split_target(const struct http_text *target, struct http_head *h)
 {
 	struct http_parser_url url;
@@ -157,7 +160,7 @@ static bool split_target(const struct http_text *target, struct http_head *h)
 	return h->path.at[0] == '/';
 }
 
-/* Fills verb, target, headers; *minor is that of HTTP/1.x. */
+/* Parse the method, target and headers into h, and store the HTTP minor version in *minor. */
 static enum status library_parse(const uint8_t *bytes, size_t len, struct http_head *h,
                                  unsigned *minor, struct http_refusal *refusal)
 {
@@ -187,7 +190,7 @@ static enum status library_parse(const uint8_t *bytes, size_t len, struct http_h
 	return ST_OK;
 }
 
-/* --- Ours ------------------------------------------------------------------------------- */
+/* --- Header lookup and validation ------------------------------------------------------------ */
 
 bool http_text_is(const struct http_text *t, const char *word)
 {
@@ -249,7 +252,7 @@ bool http_list_holds(const struct http_text *list, const char *word)
 	return false;
 }
 
-/* RFC 9110, section 5.6.2: tchar. */
+/* A token is one or more tchar characters (RFC 9110, section 5.6.2). */
 bool http_text_is_token(const struct http_text *t)
 {
 	size_t i;
@@ -264,7 +267,7 @@ bool http_text_is_token(const struct http_text *t)
 	return t->len > 0;
 }
 
-/* Digits only; more than 18 are more than anybody sends. */
+/* Parse a Content-Length value. Returns false unless it consists of 1 to 18 digits. */
 static bool read_length(const struct http_text *t, uint64_t *ret)
 {
 	uint64_t n = 0;
@@ -278,7 +281,8 @@ static bool read_length(const struct http_text *t, uint64_t *ret)
 	return t->len > 0 && t->len <= 18;
 }
 
-/* RFC 9112, section 6: what disagrees about where a body ends is how requests are smuggled. */
+/* Determine how the body is framed. Ambiguous framing is rejected because it enables request
+ * smuggling (RFC 9112, section 6). */
 static enum status frame_body(struct http_head *h, unsigned minor, struct http_refusal *refusal)
 {
 	const struct http_text *coding = http_header(h, "transfer-encoding");

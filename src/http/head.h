@@ -1,12 +1,12 @@
-/* The seam to the parsing library: the head of one HTTP/1.1 request, strictly (RFC 9112).
+/* Strict parser for the head (request line and headers) of an HTTP/1.1 request (RFC 9112).
  *
- * head.c alone includes http_parser.h, which nobody maintains any more; llhttp could replace it
- * there. What the library is lenient about, or only strict about when built so, is refused before
- * it is asked: bare CR and LF, folded headers, control characters, blanks in or after names.
- * Framing of bodies is decided here, not by the library: one Content-Length of digits, or
- * "chunked" as the only coding, never both.
+ * Only head.c includes http_parser.h, so that this unmaintained library could be replaced by
+ * llhttp. Input that the library tolerates, or rejects only in strict builds, is rejected here:
+ * bare CR or LF, folded headers, control characters, and whitespace in or after header names. Body
+ * framing is also decided here: either one numeric Content-Length or "chunked" as the only transfer
+ * coding, never both.
  *
- * What it is not: no bodies (conn.h), no meaning of methods and headers beyond framing. */
+ * This module does not read bodies (see conn.h) or interpret methods and headers beyond framing. */
 #ifndef HTTP_HEAD_H
 #define HTTP_HEAD_H
 
@@ -17,55 +17,62 @@
 #include "base/status.h"
 #include "http/limits.h"
 
-/* A piece of the head: not ended by a NUL, the caller's bytes. */
+/* A borrowed substring of an HTTP request head. It is not NUL-terminated. */
 struct http_text {
 	const char *at;
 	size_t len;
 };
 
+/* One header field of a parsed HTTP request. */
 struct http_header {
 	struct http_text name;
-	struct http_text value; /* without blanks around it */
+	struct http_text value; /* with surrounding whitespace trimmed */
 };
 
 enum http_verb { VERB_GET, VERB_HEAD, VERB_POST, VERB_DELETE, VERB_OPTIONS, VERB_OTHER };
 
+/* The parsed request line and headers of an HTTP request. Its text fields point into the parsed
+ * buffer. */
 struct http_head {
 	enum http_verb verb;
-	const char *method;     /* its name; static */
-	struct http_text path;  /* as sent, %-escapes included; begins with a slash */
-	struct http_text query; /* behind the question mark; empty: none */
-	bool old;               /* HTTP/1.0: it knows no answers in chunks */
+	const char *method;     /* static string */
+	struct http_text path;  /* not percent-decoded; starts with a slash */
+	struct http_text query; /* the text after "?"; empty if absent */
+	bool old;               /* HTTP/1.0, which does not support chunked responses */
 	bool keep_alive;        /* the connection may serve another request */
-	bool chunked;           /* a body follows in chunks */
-	bool expects;           /* the peer waits for "100 Continue" before it sends the body */
-	uint64_t length;        /* of the body, unless chunked */
+	bool chunked;           /* the body uses chunked encoding */
+	bool expects;           /* the client waits for "100 Continue" before sending the body */
+	uint64_t length;        /* body size in bytes, unless chunked */
 	size_t n_headers;
 	struct http_header headers[HTTP_HEADERS_MAX];
 };
 
-/* Why a head is refused: the status to answer, and the rule in words. */
+/* The reason an HTTP request was rejected: the status code to respond with and a static message. */
 struct http_refusal {
-	unsigned code; /* 400, 414, 417, 431, 501, 505 */
+	unsigned code; /* HTTP status, such as 400 or 431 */
 	const char *what;
 };
 
-/* Length of the head at the front, its empty line included. ST_AGAIN: its end is not there yet;
- * ST_MALFORMED: it breaks a rule of lines, ST_LIMIT: it is too long, both with *refusal. So many
- * bytes as `known` were all there were in an earlier call. */
+/* Find the end of the request head in bytes and store its length, including the final empty line,
+ * in *ret. scanned is the len of the previous call for this request, or 0, and avoids rescanning.
+ *
+ * Returns ST_AGAIN if the head is incomplete. Fills *error and returns ST_MALFORMED for invalid
+ * line syntax, or ST_LIMIT if the head is too long. */
 CHECKED enum status http_head_length(const uint8_t *bytes, size_t len, size_t known, size_t *ret,
                                      struct http_refusal *refusal);
 
-/* Read one whole head. ST_MALFORMED with *refusal. Borrows bytes for as long as *ret lives. */
+/* Parse a complete request head, as delimited by http_head_length(). *ret points into bytes, which
+ * must outlive it. On failure, fills *error and returns ST_MALFORMED or ST_LIMIT. */
 CHECKED enum status http_head_parse(const uint8_t *bytes, size_t len, struct http_head *ret,
                                     struct http_refusal *refusal);
 
-/* The value of a header, by its name in any case; NULL: there is none. */
+/* Return the value of the first header with this case-insensitive name, or NULL if there is
+ * none. */
 const struct http_text *http_header(const struct http_head *h, const char *name);
-bool http_text_is(const struct http_text *t, const char *word);   /* exactly */
-bool http_text_like(const struct http_text *t, const char *word); /* in any case */
-bool http_text_is_token(const struct http_text *t);               /* fit to name a field */
-/* Whether a comma-separated list holds word, in any case. */
+bool http_text_is(const struct http_text *t, const char *word);   /* case-sensitive */
+bool http_text_like(const struct http_text *t, const char *word); /* ignores case */
+bool http_text_is_token(const struct http_text *t);               /* true if t is a valid header name */
+/* Return true if a comma-separated header value contains str as an element, ignoring case. */
 bool http_list_holds(const struct http_text *list, const char *word);
 
 #endif

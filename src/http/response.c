@@ -48,11 +48,11 @@ const char *http_reason(unsigned code)
 	return "Unknown";
 }
 
-/* Days since 1970-01-01 as a date of the Gregorian calendar: years are counted from March, so that
- * the leap day is a year's last, in eras of 400 years. */
+/* Convert days since 1970-01-01 to a Gregorian date. The calculation uses 400-year eras and starts
+ * years in March, so that the leap day comes last. */
 static void date_of(int64_t days, int64_t *year, unsigned *month, unsigned *day)
 {
-	const int64_t shifted = days + 719468; /* from 0000-03-01 */
+	const int64_t shifted = days + 719468; /* days since 0000-03-01 */
 	const unsigned of_era = (unsigned)(shifted % 146097);
 	const unsigned year_of_era =
 	    (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
@@ -64,7 +64,7 @@ static void date_of(int64_t days, int64_t *year, unsigned *month, unsigned *day)
 	*year = year_of_era + shifted / 146097 * 400 + (*month <= 2);
 }
 
-/* RFC 9110, section 5.6.7. */
+/* Append the Date header (RFC 9110, section 5.6.7) if wall_s is set. */
 static void put_date(struct buf *b, int64_t wall_s)
 {
 	static const char *const weekdays[] = {"Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"};
@@ -89,7 +89,8 @@ bool http_is_bodiless(unsigned code)
 	return code == 204 || code == 304;
 }
 
-/* RFC 9110, section 5.5: whoever can end the line writes the rest of the answer. */
+/* Return true if text is a valid header value (RFC 9110, section 5.5). A CR or LF would allow
+ * response splitting. */
 static bool is_value(const char *text)
 {
 	for (; *text != '\0'; text++) {
@@ -112,10 +113,11 @@ bool http_answer_is_sound(const struct http_answer *a)
 	return a->type == NULL || is_value(a->type);
 }
 
-/* All but what tells where the body ends. */
+/* Append the headers that follow the framing header, and the empty line that ends them. */
 static void put_fields(struct buf *b, const struct http_answer *a, bool keep_alive)
 {
-	/* Verdicts and figures are of this moment: nobody on the way may keep them. */
+	/* Health results and statistics are only valid momentarily, so proxies must not cache
+	 * them. */
 	buf_printf(b, "Cache-Control: no-store\r\n");
 	for (const struct http_field *f = a->fields; f != NULL && f->name != NULL; f++)
 		buf_printf(b, "%s: %s\r\n", f->name, f->value);

@@ -1,4 +1,4 @@
-/* Answers of HTTP/1.1: whole ones, and those that come in pieces, such as event streams. */
+/* Serialization of HTTP/1.1 responses, both complete and streamed (such as SSE). */
 #ifndef HTTP_RESPONSE_H
 #define HTTP_RESPONSE_H
 
@@ -13,31 +13,36 @@ struct http_field {
 	const char *value;
 };
 
+/* An HTTP response to be serialized. All pointers are borrowed. */
 struct http_answer {
 	unsigned code;
-	const char *type;                /* of the body; NULL: it has none */
-	const struct http_field *fields; /* further ones; ends with {NULL}. NULL: none */
-	const void *body;                /* borrowed; of a stream: its first piece */
-	size_t len;                      /* of the body */
-	int64_t wall_s;                  /* seconds since 1970, for Date; 0: not told */
+	const char *type;                /* Content-Type, or NULL if there is none */
+	const struct http_field *fields; /* extra headers, terminated by {NULL}; may be NULL */
+	const void *body;                /* for a stream, the initial data */
+	size_t len;                      /* body length in bytes */
+	int64_t wall_s;                  /* Unix time for the Date header; 0 omits it */
 	bool close; /* send "Connection: close", and close after this response */
 };
 
-/* Whether each field stays within its line: its value may have come from anybody. */
+/* Return true if all header names and values of the response are valid. Values may come from
+ * untrusted input, so this check prevents header injection. */
 bool http_answer_is_sound(const struct http_answer *a);
 
-/* Append head and body to b. bare: the body is left out, as HEAD wants it. */
+/* Append a complete response (status line, headers and body) to b. Set omit_body when responding to
+ * HEAD. Adds "Connection: close" unless keep_alive is set. */
 void http_answer_put(struct buf *b, const struct http_answer *a, bool bare, bool keep_alive);
 
-/* Append the head of an answer whose length nobody knows yet. It is sent in chunks, or else ends
- * with the connection. Without a type it is an event stream. */
+/* Append to b the status line and headers of a response of unknown length. Unless chunked is set,
+ * the body ends when the connection closes. The content type defaults to text/event-stream. */
 void http_stream_put(struct buf *b, const struct http_answer *a, bool chunked, bool keep_alive);
-/* One piece of it, as a chunk; an empty one is the end. */
+/* Append bytes to b as one chunk of a chunked HTTP body. A len of 0 writes the terminating
+ * chunk. */
 void http_chunk_put(struct buf *b, const void *bytes, size_t len);
 
-/* RFC 9110, section 6.4.1: answers with this code never have a body. */
+/* Return true for the status codes 204 and 304, whose responses never have a body (RFC 9110,
+ * section 6.4.1). */
 bool http_is_bodiless(unsigned code);
-/* The phrase of a status code; static, never NULL. */
+/* Return the reason phrase of an HTTP status code as a static string, or "Unknown". */
 const char *http_reason(unsigned code);
 
 #endif

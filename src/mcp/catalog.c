@@ -7,7 +7,7 @@
 #include "mcp/jsonrpc.h"
 
 struct offers {
-	struct offer **items; /* in the order of names; held */
+	struct offer **items; /* sorted by name; each holds a reference */
 	size_t n;
 	size_t cap;
 };
@@ -16,7 +16,7 @@ struct catalog {
 	struct offers offers[OFFER_KINDS];
 };
 
-/* How lists name a kind, and what names one of it. */
+/* JSON keys for each kind: the array in a list result, and the identifier of an entry. */
 static const struct {
 	const char *list;
 	const char *name;
@@ -83,7 +83,7 @@ void catalog_remove(struct catalog *c, enum offer_kind kind, const struct provid
 	s->n = left;
 }
 
-/* Where a name is, or belongs. */
+/* Return the index of name, or the index at which to insert it. */
 static size_t place_of(const struct offers *s, const char *name, bool *ret_found)
 {
 	size_t low = 0;
@@ -194,7 +194,8 @@ static enum status check_annotations(const json_t *annotations, char *why)
 	return check_all(annotations, members, why);
 }
 
-/* Official clients refuse a whole list for one member that is none. */
+/* Validate the member types of a definition. The official MCP clients reject a whole list if one
+ * entry is malformed. */
 static enum status check_members(const json_t *text, char *why)
 {
 	static const struct member members[] = {
@@ -219,7 +220,7 @@ static enum status check_members(const json_t *text, char *why)
 	return check_annotations(json_object_get(text, "annotations"), why);
 }
 
-/* What a tool says about its arguments and its effects. */
+/* Read a tool's task support and read-only hint, and compile its input schema. */
 static enum status read_tool(struct offer *o, char *why)
 {
 	json_t *input = json_object_get(o->text, "inputSchema");
@@ -273,7 +274,7 @@ static struct offer *offer_new(const struct offer_of *of)
 	return o;
 }
 
-/* Takes the offer on success. */
+/* Validate the entry and insert it in name order. Takes ownership of it on success. */
 static enum status put(struct offers *s, struct offer *o, char *why)
 {
 	bool found;
@@ -444,8 +445,8 @@ json_t *catalog_names(const struct catalog *c, bool hidden)
 	return all;
 }
 
-/* A cursor is ours to choose: the name behind which the page begins. It holds when offers come and
- * go meanwhile. */
+/* Cursors are opaque to clients. Each is this prefix plus the last name of the previous page, so it
+ * stays valid when entries are added or removed. */
 static const char cursor_mark[] = "after:";
 
 enum status catalog_list(const struct catalog *c, enum offer_kind kind, const char *cursor,

@@ -1,7 +1,7 @@
-/* What clients find here: tools, resources, templates of resources, prompts and skills, each with
- * who answers for it.
+/* Catalog of the tools, resources, resource templates, prompts and skills that clients can use, and
+ * the provider of each.
  *
- * Lists are in the order of names, so that every node tells the same; long ones come in pages. */
+ * Lists are sorted by name, so that every node returns the same order. Long lists are paginated. */
 #ifndef MCP_CATALOG_H
 #define MCP_CATALOG_H
 
@@ -26,8 +26,8 @@ enum offer_kind {
 };
 
 enum {
-	OFFERS_MAX = 4096, /* of a kind */
-	OFFERS_PAGE = 100, /* of them told at a time */
+	OFFERS_MAX = 4096, /* per kind */
+	OFFERS_PAGE = 100, /* entries per page of a list result */
 	OFFER_NAME_MAX = 1024,
 	/* Bytes in a requested URI. RFC 9110, 4.1 recommends supporting at least 8,000. */
 	CATALOG_URI_MAX = 8192,
@@ -35,37 +35,39 @@ enum {
 	CATALOG_MATCH_BUDGET = 4 << 20,
 };
 
+/* A tool, resource, resource template, prompt or skill in the catalog. Reference counted. */
 struct offer {
 	enum offer_kind kind;
-	const char *name;     /* its uri, or the pattern of one: of resources, templates, skills */
-	json_t *text;         /* as lists tell it; owned */
-	struct buf listed;    /* ... in one line: lists are asked for often */
-	struct schema *input; /* of a tool's arguments; owned; NULL: they are not checked here */
-	json_t *completes;    /* values of its arguments, an array each; owned; NULL: none */
-	json_t *needs;        /* abilities that a client must have; owned; NULL: none */
-	bool read_only;       /* it changes nothing, so it may be done twice */
-	bool may_be_task;     /* a client may ask after it instead of waiting, ... */
-	bool must_be_task;    /* ... or has to; */
-	bool later;           /* ... from when its provider says so, not from the beginning */
-	bool minds_arguments; /* its provider checks them, and completes them */
-	bool hidden;          /* found by who knows its name, and in no list */
+	const char *name;     /* name, URI (resources and skills) or URI template */
+	json_t *text;         /* JSON object returned in list results; owned */
+	struct buf listed;    /* cached compact JSON of definition */
+	struct schema *input; /* owned; NULL if arguments are not validated here */
+	json_t *completes;    /* array of suggested values per argument; owned, may be NULL */
+	json_t *needs;        /* what the client must declare; owned, may be NULL */
+	bool read_only;       /* has no side effects, so it is safe to retry */
+	bool may_be_task;     /* may run as an MCP task that the client polls */
+	bool must_be_task;    /* must run as an MCP task */
+	bool later;           /* becomes a task only when the provider promotes it */
+	bool minds_arguments; /* the provider validates and completes arguments */
+	bool hidden;          /* accessible by name but omitted from lists */
 	struct provider *provider; /* borrowed */
-	void *work;                /* the provider's own */
-	json_t *target;            /* the same, owned; or NULL */
+	void *work;                /* opaque to the catalog */
+	json_t *target;            /* provider-specific JSON; owned, may be NULL */
 
-	struct offer *self; /* private ... */
+	struct offer *self; /* private: mutable alias for reference counting */
 	unsigned uses;
 };
 
 struct catalog;
 
-/* Works on NULL. */
+/* Free the catalog and drop its reference to each entry. Accepts NULL. */
 void catalog_free(struct catalog *c);
+
+/* Create an empty catalog, to be freed with catalog_free(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status catalog_new(struct catalog **ret);
 
-/* Add one; takes references to its values. text has its name (tool, prompt), uri (resource, skill)
- * or uriTemplate. ST_INVALID: why names what is wrong with it; ST_EXISTS: there is one of that
- * name; ST_LIMIT; ST_NOMEM. */
+/* Parameters for catalog_add(); the fields correspond to those of struct catalog_entry. definition
+ * must contain "name" (tool, prompt), "uri" (resource, skill) or "uriTemplate". */
 struct offer_of {
 	enum offer_kind kind;
 	json_t *text;
@@ -78,17 +80,25 @@ struct offer_of {
 	void *work;
 	json_t *target;
 };
+
+/* Validate a definition and add it to the catalog. The new entry acquires its own references to the
+ * JSON values. Returns ST_INVALID for a bad definition or ST_EXISTS for a duplicate name, both with
+ * a message in reason; ST_LIMIT if the catalog is full; or ST_NOMEM. */
 CHECKED enum status catalog_add(struct catalog *c, const struct offer_of *o,
                                 char why[SCHEMA_WHY_MAX]);
 
-/* A provider has nothing of this kind any more. */
+/* Remove all entries of the given kind that belong to provider. */
 void catalog_remove(struct catalog *c, enum offer_kind kind, const struct provider *provider);
 
-/* An offer is there until it is removed, and for whoever holds it until it is released. */
+/* Acquire a reference that keeps entry valid even if it is removed from the catalog. Returns entry;
+ * release it with catalog_entry_unref(). */
 const struct offer *offer_hold(const struct offer *o);
-void offer_release(const struct offer *o); /* works on NULL */
 
-/* NULL: there is none. */
+/* Release a reference to entry, and free it if that was the last one. Accepts NULL. */
+void offer_release(const struct offer *o);
+
+/* Look up an entry, hidden or not, by its exact name or URI. Returns a borrowed pointer, or NULL if
+ * there is no such entry. */
 const struct offer *catalog_find(const struct catalog *c, enum offer_kind kind, const char *name);
 /* Return the first template that matches uri (RFC 6570 level 1: {name} matches one or more bytes
  * other than a slash), or NULL. A URI longer than CATALOG_URI_MAX never matches.
@@ -99,19 +109,26 @@ const struct offer *catalog_match_within(const struct catalog *c, const char *ur
 /* catalog_match_within() with a full budget, for a message that has a single URI. */
 const struct offer *catalog_match(const struct catalog *c, const char *uri);
 
-/* The result of tools/list and so on, behind cursor (NULL: from the first). ST_INVALID: the cursor
- * is none of ours. */
+/* Append one page of the JSON result of a list method, such as tools/list, to ret. cursor is the
+ * previous page's nextCursor, or NULL for the first page. Returns ST_INVALID for an unrecognized
+ * cursor, otherwise the status of ret. */
 CHECKED enum status catalog_list(const struct catalog *c, enum offer_kind kind, const char *cursor,
                                  struct buf *ret);
+
+/* Return the number of entries of the given kind, including hidden ones. */
 size_t catalog_count(const struct catalog *c, enum offer_kind kind);
-/* How lists name a kind: "tools", "resources", "resourceTemplates", "prompts"; static. And what one
- * of it is known by: "name", "uri", "uriTemplate". */
+/* Return the JSON key that holds entries of this kind in a list result, such as "tools" or
+ * "resourceTemplates". The string is static. */
 const char *catalog_kind_name(enum offer_kind kind);
+
+/* Return the JSON key that identifies an entry of this kind: "name", "uri" or "uriTemplate". The
+ * string is static. */
 const char *catalog_name_key(enum offer_kind kind);
-/* Names of all that there is, or of what lists tell: {"tools": {NAME: true, ...}, ...}. To be
- * released; NULL: no memory. */
+/* Return the names of the entries, grouped by kind: {"tools": {NAME: true, ...}, ...}. The caller
+ * owns the result. Returns NULL if out of memory. */
 json_t *catalog_names(const struct catalog *c, bool hidden);
-/* The kind that a method lists, as tools/list does. False: it is no such method. */
+/* Map an MCP list method, such as "tools/list", to the kind of entry it returns. Returns false for
+ * any other method. */
 bool catalog_lists(const char *method, enum offer_kind *ret);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include <openssl/evp.h>
 
-enum { TAG_BYTES = 16, FIRST = 'f' }; /* the first byte of each; records begin with others */
+enum { TAG_BYTES = 16, FIRST = 'f' }; /* the magic differs from all journal event types */
 
 static void put_plain(struct buf *b, const struct forward *f)
 {
@@ -47,7 +47,7 @@ static enum status read_plain(struct cursor *c, struct forward *f)
 	return ST_OK;
 }
 
-/* AES-256-GCM, in place. */
+/* Encrypt text in place with AES-256-GCM. */
 static bool encrypt(uint8_t *text, int len, const uint8_t *key, const uint8_t *nonce, uint8_t *tag)
 {
 	EVP_CIPHER_CTX *c = EVP_CIPHER_CTX_new();

@@ -1,13 +1,15 @@
-/* What nodes tell each other about a server that remembers something, and so lives at one of them
- * at a time (gateway/placement.c): events in a stream of the session that it works for.
+/* Messages between nodes about a stateful upstream instance, which runs on one node at a time
+ * (gateway/placement.c). They are sent as events in a stream of the session that the instance
+ * serves.
  *
- * A request goes where its server lives: the node that got it begins its record, and that one
- * claims the record (mcp/journal.h). So the log decides who does it, also when one of them is lost.
+ * Requests are forwarded to the owner of the instance. The entry node creates the call's journal
+ * and the owner claims it (mcp/journal.h), so the Raft log decides which node executes the call
+ * even if one of them fails.
  *
- * Arguments belong into no log and no backup: all of it is encrypted with a key that the members
- * share.
+ * Messages are encrypted with a key shared by the members, to keep call arguments out of logs and
+ * backups.
  *
- * Pure. Bytes: doc/protocol/request-records.md. */
+ * Performs no I/O. The encoding is specified in doc/protocol/request-records.md. */
 #ifndef MCP_FORWARDED_H
 #define MCP_FORWARDED_H
 
@@ -19,40 +21,45 @@
 #include "base/status.h"
 
 enum forward_type {
-	FORWARD_REQUEST = 1, /* do this */
-	FORWARD_WATCH = 2, /* text: uri of a resource whose changes its client wants to hear of, */
-	FORWARD_UNWATCH = 3, /* ... or not any more */
-	FORWARD_MOVED = 4,   /* the server lives at `from` now: whoever else had it ends it */
+	FORWARD_REQUEST = 1, /* execute the JSON-RPC request in payload */
+	FORWARD_WATCH = 2, /* subscribe to the resource whose URI is in payload */
+	FORWARD_UNWATCH = 3, /* unsubscribe from the resource in payload */
+	FORWARD_MOVED = 4,   /* the sender now owns the instance; other nodes stop theirs */
 };
 
 enum {
 	FORWARD_KEY_BYTES = 32,
 	FORWARD_NONCE_BYTES = 12,
 	FORWARD_ID_BYTES = 16,
-	FORWARD_NAME_MAX = 128, /* of a server */
+	FORWARD_NAME_MAX = 128, /* bytes in an upstream name */
 };
 
+/* Message between nodes that forwards a request or subscription to the owner of an upstream
+ * instance, or announces a new owner. */
 struct forward {
 	enum forward_type type;
-	uint64_t from;            /* processes */
-	uint64_t to;              /* 0: all */
-	struct bytes_view server; /* its name */
-	/* REQUEST: its record, how many claims that had, and what is known of the client. */
+	uint64_t from;            /* ID of the sending node process */
+	uint64_t to;              /* ID of the receiving node process; 0 to broadcast */
+	struct bytes_view server; /* name of the upstream */
+	/* For FORWARD_REQUEST: the location and claim count of the call's journal, followed by the
+	 * client's properties. */
 	uint8_t session[FORWARD_ID_BYTES];
 	uint32_t stream;
 	uint32_t claims;
 	uint8_t version;        /* enum mcp_version */
-	uint8_t abilities;      /* enum mcp_ability, one bit each */
-	uint8_t level;          /* mcp_level() */
-	uint64_t owner;         /* whose it is, without a session */
-	uint64_t since;         /* MOVED: the later one counts */
-	struct bytes_view text; /* the message, or a uri */
+	uint8_t abilities;      /* bitmask of enum mcp_ability */
+	uint8_t level;          /* as returned by mcp_level() */
+	uint64_t owner;         /* mcp_principal_digest() of the caller */
+	uint64_t since;         /* FORWARD_MOVED: placement revision; the highest wins */
+	struct bytes_view text; /* JSON-RPC message or resource URI */
 };
 
-/* nonce: no other event under this key may have the same. */
+/* Serialize f, encrypt it with AES-256-GCM and append it to b. A nonce must never be reused with
+ * the same key. Errors are recorded in the status of b. */
 void forward_put(struct buf *b, const struct forward *f, const uint8_t key[FORWARD_KEY_BYTES],
                  const uint8_t nonce[FORWARD_NONCE_BYTES]);
-/* ret is in plain, which this fills. ST_MALFORMED: it was changed, or is none of ours. */
+/* Decrypt bytes into plaintext and parse the message into *ret, which points into that buffer.
+ * Returns ST_MALFORMED if authentication or parsing fails, or ST_NOMEM. */
 CHECKED enum status forward_read(struct bytes_view bytes, const uint8_t key[FORWARD_KEY_BYTES],
                                  struct buf *plain, struct forward *ret);
 

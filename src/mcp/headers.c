@@ -30,7 +30,7 @@ void head_put(struct buf *b, const char *name, const char *value)
 		return;
 	}
 	buf_printf(b, "%s: %s", name, encoded);
-	/* It ends with a NUL, which is written over. */
+	/* EVP_EncodeBlock() adds a NUL, which is overwritten below. */
 	room = buf_extend(b, (len + 2) / 3 * 4 + 1);
 	if (room == NULL)
 		return;
@@ -39,7 +39,7 @@ void head_put(struct buf *b, const char *name, const char *value)
 	buf_printf(b, "?=\n");
 }
 
-/* Arguments that are headers, too: those with x-mcp-header in the tool's schema. */
+/* Append an Mcp-Param header for each argument marked x-mcp-header in the tool's schema. */
 static void put_arguments(struct buf *b, const json_t *tool, const json_t *arguments)
 {
 	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");

@@ -1,5 +1,5 @@
-/* Headers of requests to MCP servers, and those that say what a body does: MCP 2026-07-28,
- * Streamable HTTP, "Request Metadata". */
+/* HTTP request headers for MCP, including those that mirror fields of the JSON-RPC body (MCP
+ * 2026-07-28, Streamable HTTP, "Request Metadata"). */
 #ifndef MCP_HEADERS_H
 #define MCP_HEADERS_H
 
@@ -10,14 +10,18 @@
 #include "base/buf.h"
 #include "mcp/jsonrpc.h"
 
-/* Can this be a header's value as it is? */
+/* Return true if value can be sent in a header without encoding: it is printable ASCII, has no
+ * leading or trailing space, and does not start with "=?base64?". */
 bool head_is_plain(const char *value);
-/* Append "Name: value\n"; what is not plain is encoded: MCP 2026-07-28, Streamable HTTP, "Value
- * Encoding". */
+/* Append "Name: value\n" to b, Base64-encoding the value if it is not safe in a header (MCP
+ * 2026-07-28, Streamable HTTP, "Value Encoding"). */
 void head_put(struct buf *b, const char *name, const char *value);
-/* Must its header Mcp-Name say what it is about? ret: that; NULL: the body does not. */
+/* Return true if the message's method requires an Mcp-Name header. If so, *ret is the name, URI or
+ * task ID borrowed from its params, or NULL if that is missing. */
 bool head_is_named(const struct rpc_message *message, const char **ret);
-/* What has to be said of a request of 2026-07-28. tools: by name, as tools/list told them. */
+/* Append the headers that MCP 2026-07-28 requires for a request: MCP-Protocol-Version, Mcp-Method
+ * and, where applicable, Mcp-Name and Mcp-Param headers. tools maps tool names to their definitions
+ * from tools/list. */
 void head_put_message(struct buf *b, const struct rpc_message *message, const json_t *tools);
 
 #endif

@@ -145,7 +145,7 @@ bool record_take(struct record *r, const struct record_event *e)
 		r->ended = true;
 		break;
 	case RECORD_TAKEN:
-		return false; /* there is no end that it could be about */
+		return false; /* the call has not ended, so there is no response to deliver */
 	}
 	r->changed_ms = e->wall_ms;
 	return true;

@@ -1,14 +1,15 @@
-/* The record of one request: an event stream of its session, which any node reads and goes on with.
+/* The journal of a call: a replicated event stream in its session, from which any node can resume
+ * the call. Events follow this grammar:
  *
- *   begin (claim | said | question | answer | later | cancel)* end taken?
+ *   begin (claim | notification | input_request | input_response | task | cancel)* end delivered?
  *
- * BEGIN says who works on it, and what a node needs to do it again, if it may be done twice. When
- * that process is lost, or another one is the place for it (mcp/forwarded.h), others CLAIM it; the
- * log decides between them, as a claim names whom it replaces. The first END stands, the first
- * ANSWER to a question does, and nothing counts behind a CANCEL or an END: so each node that reads
- * the record comes to the same end.
+ * BEGIN names the owner and, if the call is retryable, contains the request. If the owner fails or
+ * the call is forwarded (mcp/forwarded.h), other nodes append a CLAIM. A claim names the owner it
+ * replaces, so log order decides between competing claims. The first END wins, as does the first
+ * response to each input request, and events after CANCEL or END are ignored. Every node that
+ * replays the journal therefore reaches the same state.
  *
- * Pure. Bytes: doc/protocol/request-records.md. */
+ * Performs no I/O. The encoding is specified in doc/protocol/request-records.md. */
 #ifndef MCP_JOURNAL_H
 #define MCP_JOURNAL_H
 
@@ -19,63 +20,72 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
-/* The first byte of an event; part of the format. */
+/* Type of an event in a call's journal. The value is stored as the event's first byte and must not
+ * change. */
 enum record_type {
 	RECORD_BEGIN = 'b',
 	RECORD_CLAIM = 'c',
-	RECORD_SAID = 's', /* progress and messages, for a client who is at another node */
+	RECORD_SAID = 's', /* progress and log messages for a client on another node */
 	RECORD_QUESTION = 'q',
 	RECORD_ANSWER = 'a',
-	RECORD_LATER = 'l', /* from here on it is a task: its client does not wait for it */
+	RECORD_LATER = 'l', /* the call became a task; the client no longer waits for it */
 	RECORD_CANCEL = 'x',
 	RECORD_END = 'e',
-	RECORD_TAKEN = 't', /* its client has the end: who sends it again means another one */
+	RECORD_TAKEN = 't', /* the client has the response; a repeat is a new call */
 };
 
-/* So many bytes of a BEGIN say which request it is: an id of RPC_ID_MAX bytes, each as \\u00XX. */
+/* Maximum length of the prefix of a BEGIN event that identifies its request: the fixed fields plus
+ * an ID of RPC_ID_MAX bytes, each escaped as \\u00XX. */
 enum { RECORD_HEAD_BYTES = 1 + 8 + 1 + 8 + 8 + 2 + 6 * 256 + 2 };
 
 /* A call is started at most this many times, so that one that crashes or hangs its node cannot do
  * so without end. */
 enum { RECORD_ATTEMPTS_MAX = 3 };
 
+/* One decoded event of a call's journal. Field comments name the event types that use the field. */
 struct record_event {
 	enum record_type type;
-	int64_t wall_ms;      /* when it was written, since the epoch: for people */
-	bool task;            /* BEGIN: its client does not wait for it, but asks after it */
-	bool again;           /* BEGIN: it may be done twice: text is the request */
-	bool failover;        /* CLAIM: the previous owner was lost; false for a forwarded call */
-	uint64_t owner;       /* BEGIN, CLAIM: the process that works on it now */
-	uint64_t before;      /* CLAIM: the one that did */
-	uint64_t digest;      /* BEGIN: of id and parameters, to know a repeated request by */
-	uint32_t number;      /* ANSWER: of which question, from 1. CLAIM: how many counted before
-	                       * it, so that who takes it back from nobody excludes who is late */
-	struct bytes_view id; /* BEGIN: of the request, as JSON */
-	/* BEGIN: the request, if it may be done again. QUESTION: the whole JSON-RPC request;
-	 * ANSWER, END: the whole response. SAID: as mcp_exchange.h has it. */
+	int64_t wall_ms;      /* Unix time of the event; informational only */
+	bool task;            /* BEGIN: the call is a task that the client polls */
+	bool again;           /* BEGIN: the call may safely be executed again */
+	bool failover;        /* CLAIM: the previous owner failed; false for a forwarded call */
+	uint64_t owner;       /* BEGIN, CLAIM: node process that now executes the call */
+	uint64_t before;      /* CLAIM: the owner being replaced */
+	uint64_t digest;      /* BEGIN: hash of the ID and params, to detect duplicates */
+	/* INPUT_RESPONSE: input request number, starting at 1. CLAIM: count of claims accepted so
+	 * far, used to reject stale claims. */
+	uint32_t number;
+	struct bytes_view id; /* BEGIN: JSON-encoded request ID */
+	/* BEGIN: the request, if retryable. INPUT_REQUEST: a JSON-RPC request. INPUT_RESPONSE, END:
+	 * a JSON-RPC response. NOTIFICATION: a batch of notifications
+	 * (doc/protocol/request-records.md). */
 	struct bytes_view text;
 };
-#define RECORD_ANY_CLAIM UINT32_MAX /* a CLAIM without number, as releases up to 0.2 wrote it */
+#define RECORD_ANY_CLAIM UINT32_MAX /* unnumbered CLAIM from release 0.2 or earlier */
 
+/* Append the binary encoding of a journal event to b. Errors are recorded in the status of b. */
 void record_put(struct buf *b, const struct record_event *e);
-/* Borrows the bytes. ST_MALFORMED. */
+/* Decode a journal event into *ret, whose id and payload point into bytes. Returns ST_MALFORMED if
+ * the encoding is invalid. */
 CHECKED enum status record_read(struct bytes_view bytes, struct record_event *ret);
 
-/* What a record has come to, event by event. */
+/* State of a call, built by applying its journal events in order with journal_apply(). Starts out
+ * zeroed. */
 struct record {
 	bool begun;
 	bool again;
 	bool task;
-	int64_t begun_ms;   /* when it began, by a wall clock */
-	int64_t changed_ms; /* its last event */
-	uint64_t owner;     /* who works on it */
-	uint32_t claims;    /* that counted */
-	uint32_t failovers; /* claims that replaced a lost owner: the failed attempts */
-	uint32_t questions; /* asked so far */
-	bool ended;         /* by END or CANCEL */
+	int64_t begun_ms;   /* Unix time of the BEGIN event */
+	int64_t changed_ms; /* Unix time of the last accepted event */
+	uint64_t owner;     /* node process that executes the call */
+	uint32_t claims;    /* number of accepted claims */
+	uint32_t failovers; /* claims that replaced a failed owner, i.e. failed attempts */
+	uint32_t questions; /* number issued so far */
+	bool ended;         /* an END or CANCEL event was applied */
 };
 
-/* Take the next event in. False: it counts for nothing, as others came first. */
+/* Apply the next event to a call's journal state. Returns false, leaving the state unchanged, if
+ * the event is stale or out of order, such as a losing claim or any event after the call ended. */
 bool record_take(struct record *r, const struct record_event *e);
 
 #endif

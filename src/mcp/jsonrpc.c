@@ -7,7 +7,7 @@
 
 #include "base/json_text.h"
 
-static const double exact_max = 9007199254740992; /* 2^53: up to there each integer is one */
+static const double exact_max = 9007199254740992; /* 2^53: doubles are exact up to here */
 
 /* NOLINTBEGIN(misc-no-recursion): levels is the guard */
 static bool is_shallow(json_t *value, unsigned levels)
@@ -33,7 +33,8 @@ static bool is_shallow(json_t *value, unsigned levels)
 
 /* NOLINTEND(misc-no-recursion) */
 
-/* All numbers of a text were read as real ones: an integer again, where that is exact. */
+/* Undo JSON_DECODE_INT_AS_REAL for one value if the conversion is exact. Returns a new
+ * reference. */
 static json_t *exact(json_t *value)
 {
 	const double v = json_real_value(value);
@@ -216,7 +217,7 @@ static int append(const char *bytes, size_t len, void *arg)
 
 void rpc_put_value(struct buf *b, const json_t *value)
 {
-	/* All digits of a number: what comes in goes out as the same number. */
+	/* Keep the default precision so that numbers round-trip unchanged. */
 	if (json_dump_callback(value, append, b, JSON_COMPACT | JSON_ENCODE_ANY) != 0 &&
 	    b->st == ST_OK)
 		b->st = ST_NOMEM;
@@ -246,8 +247,8 @@ bool rpc_result_in(struct bytes_view response, struct bytes_view *ret)
 	const uint8_t *at = memmem(response.at, response.len, key, sizeof key - 1);
 	size_t begin;
 
-	/* Only the id stands before them, and within a string a backslash is before each quote: no
-	 * id looks like these keys. What results and errors hold comes later. */
+	/* Only the ID precedes the top-level key, and it cannot match because quotes in strings are
+	 * escaped. Keys nested in the result or error come later. */
 	if (at == NULL ||
 	    memmem(response.at, (size_t)(at - response.at), other, sizeof other - 1) != NULL)
 		return false;

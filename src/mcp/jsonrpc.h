@@ -1,9 +1,9 @@
-/* JSON-RPC 2.0 (jsonrpc.org/specification) as MCP narrows it down: an id is a string or an integer
- * and never null, parameters are an object.
+/* JSON-RPC 2.0 (jsonrpc.org/specification) with the restrictions of MCP: an ID is a string or an
+ * integer, never null, and params is an object.
  *
- * Ids come back exactly as they were sent: integers beyond 2^53 too, which is why they stay values
- * of jansson and never become numbers of C. Duplicate keys and broken UTF-8 are refused: two
- * readers of such a text could see different requests. */
+ * IDs are kept as Jansson values so that they are echoed exactly, including integers above 2^53.
+ * Duplicate keys and invalid UTF-8 are rejected, because two parsers could interpret them as
+ * different requests. */
 #ifndef MCP_JSONRPC_H
 #define MCP_JSONRPC_H
 
@@ -17,11 +17,11 @@
 #include "base/status.h"
 
 enum {
-	RPC_DEPTH_MAX = 64,   /* of a message: schemas and arguments have a dozen levels */
-	RPC_BATCH_MAX = 50,   /* messages in an array */
-	RPC_ID_MAX = 256,     /* bytes of an id that is a string */
-	RPC_METHOD_MAX = 128, /* bytes of a method's name */
-	RPC_WHY_MAX = 256,    /* bytes of a reason, its NUL included */
+	RPC_DEPTH_MAX = 64,   /* nesting limit; real schemas and arguments need about 12 */
+	RPC_BATCH_MAX = 50,   /* messages per batch */
+	RPC_ID_MAX = 256,     /* bytes in a string ID */
+	RPC_METHOD_MAX = 128, /* bytes in a method name */
+	RPC_WHY_MAX = 256,    /* size of an error message buffer, including the NUL */
 	/* Memory for the parsed form of one message, not counting the contents of strings. */
 	RPC_TREE_BYTES_MAX = 128 << 20,
 };
@@ -34,25 +34,26 @@ enum rpc_code {
 	RPC_NO_METHOD = -32601,
 	RPC_INVALID_PARAMS = -32602,
 	RPC_INTERNAL_ERROR = -32603,
-	RPC_REFUSED = -32000,     /* by the transport: headers, rights, a node that cannot serve */
-	RPC_NO_SESSION = -32001,  /* as the official servers say it */
-	RPC_NO_RESOURCE = -32002, /* MCP until 2025-11-25 */
-	/* From 2026-07-28 on: */
-	RPC_HEADERS = -32020,    /* a header does not say what the body does */
-	RPC_NOT_ABLE = -32021,   /* the client did not declare what this needs of it */
-	RPC_NO_VERSION = -32022, /* of the protocol */
+	RPC_REFUSED = -32000,     /* bad headers, access denied or node unavailable */
+	RPC_NO_SESSION = -32001,  /* same code as the official MCP servers */
+	RPC_NO_RESOURCE = -32002, /* up to MCP 2025-11-25 */
+	/* Added in MCP 2026-07-28. */
+	RPC_HEADERS = -32020,    /* an HTTP header disagrees with the body */
+	RPC_NOT_ABLE = -32021,   /* the client did not declare a required capability */
+	RPC_NO_VERSION = -32022, /* unsupported MCP protocol version */
 };
 
 enum rpc_kind { RPC_REQUEST, RPC_NOTIFICATION, RPC_RESPONSE };
 
-/* One message; all of it belongs to the value that it was read from. */
+/* A validated JSON-RPC message. All pointers are borrowed from the JSON value passed to
+ * rpc_decode(). */
 struct rpc_message {
 	enum rpc_kind kind;
-	const char *method; /* REQUEST, NOTIFICATION */
-	json_t *id;         /* REQUEST, RESPONSE; of a response to what could not be read: null */
+	const char *method; /* requests and notifications only */
+	json_t *id;         /* NULL for a notification, or if the ID is invalid */
 	json_t *params;     /* an object, or NULL */
-	json_t *result;     /* RESPONSE: this, or ... */
-	json_t *error;      /* ... this */
+	json_t *result;     /* set in a successful response */
+	json_t *error;      /* set in an error response */
 };
 
 /* Estimate whether parsing text would need more than RPC_TREE_BYTES_MAX. Makes one pass and
@@ -61,7 +62,8 @@ bool rpc_too_complex(const void *text, size_t len);
 /* Parse a JSON object or array. An integer beyond 64 bits becomes the nearest real number. Returns
  * a new reference, or NULL if text is invalid or rpc_too_complex(). */
 json_t *rpc_load(const void *text, size_t len);
-/* Like rpc_load(), but also rejects duplicate keys, and writes the reason for a failure to why. */
+/* Like rpc_load(), but also rejects duplicate keys, and writes an error message to reason on
+ * failure. */
 json_t *rpc_parse(const void *text, size_t len, char why[RPC_WHY_MAX]);
 /* rpc_parse() without the memory limit, for messages that a node generated and for the stdio
  * bridge, which leaves the limit to the node. */
@@ -71,19 +73,24 @@ json_t *rpc_parse_trusted(const void *text, size_t len, char why[RPC_WHY_MAX]);
  * level is invalid or longer than 4 KiB. */
 json_t *rpc_parse_envelope(const void *text, size_t len);
 
-/* What a parsed value says. ST_INVALID, ST_LIMIT (more than RPC_DEPTH_MAX levels): *ret_why,
- * static, names the rule that it breaks; ret->id is set if it has a good one. */
+/* Validate value as a JSON-RPC message and fill in *ret with pointers into it. Returns ST_INVALID,
+ * or ST_LIMIT if it is nested deeper than RPC_DEPTH_MAX. On failure, *ret_reason is a static error
+ * message, and ret->id is still set if the ID is valid. */
 CHECKED enum status rpc_read(json_t *value, struct rpc_message *ret, const char **ret_why);
 
-/* Append a value, in one line. */
+/* Append value to b as compact, single-line JSON. Errors are recorded in the status of b. */
 void rpc_put_value(struct buf *b, const json_t *value);
-/* Append a response. result: JSON in one line. id: NULL: none was understood. */
+/* Append a JSON-RPC success response to b. result must be single-line JSON. A NULL id is written as
+ * null. */
 void rpc_put_result(struct buf *b, const json_t *id, struct bytes_view result);
-/* The result in a response that was written here. False: it is an error. */
+/* Point *ret at the "result" value of a response serialized by this module, without parsing it.
+ * Returns false for an error response. */
 bool rpc_result_in(struct bytes_view response, struct bytes_view *ret);
-/* Takes data; NULL: none. */
+/* Append a JSON-RPC error response to b. A NULL id is written as null. Steals the reference to
+ * data, which may be NULL. */
 void rpc_put_error(struct buf *b, const json_t *id, int code, const char *message, json_t *data);
-/* Append a notification, or with an id a request. Takes params; NULL: none. */
+/* Append a JSON-RPC request to b, or a notification if id is NULL. id and method are not escaped.
+ * Steals the reference to params, which may be NULL. */
 void rpc_put_call(struct buf *b, const char *id, const char *method, json_t *params);
 
 #endif

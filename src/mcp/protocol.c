@@ -44,7 +44,7 @@ bool mcp_resumes(enum mcp_version v)
 	return v == MCP_2025_11_25;
 }
 
-/* Extensions have a place of their own since 2025-11-25. */
+/* Build the "extensions" capability, which is advertised from 2025-11-25 on. */
 static json_t *extensions(enum mcp_version v, bool skills)
 {
 	json_t *can = json_object();
@@ -62,7 +62,7 @@ static json_t *abilities(enum mcp_version v, bool skills)
 	                        true, "resources", "subscribe", true, "listChanged", true,
 	                        "prompts", "listChanged", true, "completions");
 
-	/* Later ones say with each request what they want to hear. */
+	/* In later versions, each request specifies its own log level. */
 	if (v <= MCP_2025_11_25)
 		(void)json_object_set_new(can, "logging", json_object());
 	if (v > MCP_2025_11_25 || (v == MCP_2025_11_25 && skills))
@@ -76,7 +76,7 @@ static json_t *server_info(void)
 	                 ERLMCP_VERSION);
 }
 
-/* Versions that a request may name by itself. */
+/* Return the versions that a request may use without a handshake. */
 static json_t *versions(void)
 {
 	return json_pack("[s]", names[MCP_2026_07_28]);
@@ -120,8 +120,8 @@ bool mcp_complete_text(struct buf *b, struct bytes_view result)
 {
 	json_t *info;
 
-	/* An object with something in it; and none of its keys can be one of ours: that would stand
-	 * there as it is, unless letters of it were written as \u0061. */
+	/* Splicing requires a non-empty object that has neither of the added keys. A substring
+	 * search finds them unless they contain escapes such as \u0061. */
 	if (result.len < 3 || memcmp(result.at, "{\"", 2) != 0 ||
 	    result.at[result.len - 1] != '}' || holds(result, "\"_meta\"") ||
 	    holds(result, "\"resultType\"") || holds(result, "\\u00"))

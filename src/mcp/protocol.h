@@ -1,4 +1,4 @@
-/* The versions of MCP that we speak, and how they differ where it matters to us. */
+/* Supported MCP protocol versions and version-dependent behavior. */
 #ifndef MCP_PROTOCOL_H
 #define MCP_PROTOCOL_H
 
@@ -9,43 +9,49 @@
 
 #include "base/buf.h"
 
-/* In the order in which they were published. */
+/* MCP protocol versions in order of publication, so they can be compared with < and >. */
 enum mcp_version {
 	MCP_NONE,
 	MCP_2024_11_05,
 	MCP_2025_03_26,
 	MCP_2025_06_18,
-	MCP_2025_11_25, /* the newest that has sessions */
-	MCP_2026_07_28, /* without: each request says all that it needs */
+	MCP_2025_11_25, /* last version with sessions */
+	MCP_2026_07_28, /* sessionless: each request is self-contained */
 	MCP_VERSIONS
 };
 
-/* The date that names a version; static. */
+/* Return the protocolVersion string of v, such as "2025-11-25". The string is static. */
 const char *mcp_version_name(enum mcp_version v);
-/* MCP_NONE: unknown. */
+/* Parse a protocolVersion string of len bytes. Returns MCP_VERSION_NONE if it is not a supported
+ * version. */
 enum mcp_version mcp_version_of(const char *name, size_t len);
 
-/* What `initialize` agrees on: the version that the client asks for, or our newest. */
+/* Choose the protocol version for an `initialize` request: the requested version if it is supported
+ * and has sessions, otherwise 2025-11-25. */
 enum mcp_version mcp_agree(const char *asked);
 
-/* May several messages come in one array? (2025-03-26, base protocol, "Batching") */
+/* Return true if version v allows JSON-RPC batches (MCP 2025-03-26, base protocol, "Batching"). */
 bool mcp_has_batches(enum mcp_version v);
-/* Does a client ask again for the rest of an answer when its connection broke, and take an empty
- * first event? (2025-11-25, transports, "Resumability and Redelivery") */
+/* Return true if clients of version v resume an interrupted SSE response and accept an empty
+ * priming event (MCP 2025-11-25, transports, "Resumability and Redelivery"). */
 bool mcp_resumes(enum mcp_version v);
 
-/* The result of `initialize`, or of `server/discover`. skills: there are some. NULL: out of memory.
- */
+/* Build the result of `initialize`, or of `server/discover` for a sessionless version. instructions
+ * may be NULL; has_skills advertises the skills extension. Returns a new reference, or NULL if out
+ * of memory. */
 json_t *mcp_hello(enum mcp_version v, const char *instructions, bool skills);
 
-/* From 2026-07-28 on each result says that it is one, and who gives it. Returns it. */
+/* Add the result fields of MCP 2026-07-28 in place: resultType, which defaults to "complete", and
+ * serverInfo in _meta. Returns result. */
 json_t *mcp_complete(json_t *result);
-/* The same for the text of a result, whoever wrote it, appended to b. False: it may say such things
- * itself, and has to be read. */
+/* Append a serialized result to b, adding resultType and serverInfo without parsing it. Returns
+ * false and appends nothing if that is unsafe, for example if the fields may already exist; the
+ * caller must then parse it and use mcp_add_result_meta(). */
 bool mcp_complete_text(struct buf *b, struct bytes_view result);
-/* The data of an error about a version that is not supported. */
+/* Return the data of an unsupported-version error (-32022) that offers only the sessionless
+ * version. The caller owns the result. */
 json_t *mcp_unsupported(const char *requested);
-/* Keys of _meta, from then on. */
+/* Prefix a string literal with the namespace that MCP reserves for _meta keys and extensions. */
 #define MCP_META(name) "io.modelcontextprotocol/" name
 /* Return the data of an unsupported-version error (-32022) that offers only the session-based
  * versions, newest first. The caller owns the result. */

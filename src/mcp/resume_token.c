@@ -34,7 +34,7 @@ static void seal(const char *text, size_t len, uint64_t binding, const uint8_t *
 	put_hex(hash, SEAL_BYTES, ret);
 }
 
-/* HOME-STREAM-EVENT-QUESTION.SEAL */
+/* The format is SESSION-STREAM-EVENT-INPUT_REQUEST.MAC. */
 void place_text(const struct place *p, uint64_t binding, const uint8_t key[PLACE_KEY_BYTES],
                 char ret[PLACE_TEXT_MAX])
 {
@@ -54,7 +54,7 @@ static unsigned digit(char c)
 	return (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
 }
 
-/* Behind the next hyphen. */
+/* Skip the hyphen at *at, parse the decimal number after it and advance *at. */
 static uint64_t number(const char **at)
 {
 	char *end;
@@ -76,7 +76,7 @@ bool place_parse(const char *text, uint64_t binding, const uint8_t key[PLACE_KEY
 	seal(text, (size_t)(dot - text), binding, key, sealed);
 	if (CRYPTO_memcmp(dot + 1, sealed, SEAL_TEXT) != 0)
 		return false;
-	/* What we sealed is as we wrote it. */
+	/* A valid MAC proves that a node wrote the text, so it needs no further validation. */
 	for (size_t i = 0; i < PLACE_HOME_BYTES; i++)
 		p.home[i] = (uint8_t)(digit(text[2 * i]) << 4 | digit(text[2 * i + 1]));
 	text += (size_t)2 * PLACE_HOME_BYTES;

@@ -1,7 +1,6 @@
-/* Where a request without a session goes on: the `requestState` that its client brings back, and
- * the id of its task (MCP 2026-07-28, "Multi Round-Trip Requests"). Any node of the cluster reads
- * it, and nobody else can make one: it is sealed with a key that all nodes share, together with
- * what it belongs to. */
+/* Tokens that let any node resume a sessionless request. They serve as the `requestState` that the
+ * client echoes back and as task IDs (MCP 2026-07-28, "Multi Round-Trip Requests"). An HMAC under a
+ * cluster-wide key prevents forgery and binds each token to the context it was issued for. */
 #ifndef MCP_RESUME_TOKEN_H
 #define MCP_RESUME_TOKEN_H
 
@@ -11,20 +10,24 @@
 enum {
 	PLACE_KEY_BYTES = 32,
 	PLACE_HOME_BYTES = 16,
-	PLACE_TEXT_MAX = 160, /* its NUL included */
+	PLACE_TEXT_MAX = 160, /* including the NUL */
 };
 
+/* Position in a call's journal from which a sessionless request resumes. Clients receive it in
+ * signed form as a requestState or task ID. */
 struct place {
-	uint8_t home[PLACE_HOME_BYTES]; /* the session that keeps its record */
+	uint8_t home[PLACE_HOME_BYTES]; /* ID of the session that holds the journal */
 	uint64_t stream;
 	uint64_t event;
 	uint64_t question;
 };
 
-/* binding: a digest of what it belongs to; not in the text. */
+/* Write token to ret as a string signed with HMAC-SHA256. binding is a digest of the context in
+ * which the token is valid; it is covered by the signature but not included in the string. */
 void place_text(const struct place *p, uint64_t binding, const uint8_t key[PLACE_KEY_BYTES],
                 char ret[PLACE_TEXT_MAX]);
-/* False: it was changed, or belongs to something else. */
+/* Verify and parse a string from resume_token_format(). Returns false if it is malformed, was
+ * tampered with, or was signed with a different binding or key. */
 bool place_parse(const char *text, uint64_t binding, const uint8_t key[PLACE_KEY_BYTES],
                  struct place *ret);
 

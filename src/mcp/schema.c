@@ -21,7 +21,7 @@ enum {
 };
 
 struct pattern {
-	const char *text; /* the schema's */
+	const char *text; /* borrowed from the schema document */
 	pcre2_code *code; /* owned */
 };
 
@@ -33,7 +33,7 @@ struct schema {
 	pcre2_match_data *match;
 };
 
-/* --- Reading a schema --------------------------------------------------------------------- */
+/* --- Compilation ----------------------------------------------------------------------------- */
 
 static enum status add_pattern(struct schema *s, const char *text, char *why)
 {
@@ -188,7 +188,8 @@ void schema_free(struct schema *s)
 	free(s);
 }
 
-/* One step of a JSON pointer (RFC 6901): ~1 is a slash, ~0 a tilde. */
+/* Resolve one reference token of a JSON Pointer (RFC 6901), in which ~1 is a slash and ~0 a
+ * tilde. */
 static json_t *step_into(json_t *value, const char *step, size_t len)
 {
 	char key[256];
@@ -226,7 +227,7 @@ static json_t *find_target(const struct schema *s, const char *ref)
 	return *at == '\0' ? target : NULL;
 }
 
-/* --- Checking a value --------------------------------------------------------------------- */
+/* --- Validation ------------------------------------------------------------------------------ */
 
 json_t *check_target(const struct check *c, const char *ref)
 {
@@ -311,11 +312,11 @@ bool check_pattern(struct check *c, const char *pattern, const char *text, size_
 		if (strcmp(s->patterns[i].text, pattern) == 0)
 			return match_pattern(c, &s->patterns[i], text, len);
 	}
-	return true; /* where no pattern belongs */
+	return true; /* not compiled, because it is outside any known subschema */
 }
 
 /* NOLINTBEGIN(misc-no-recursion): no deeper than what is checked */
-/* Append the place as a JSON pointer. */
+/* Append path to ret as a JSON Pointer and return the new length. */
 static size_t put_spot(const struct spot *at, char *ret, size_t used)
 {
 	int n;

@@ -1,8 +1,9 @@
-/* JSON Schema 2020-12 (json-schema.org), as far as tools use it.
+/* Validator for the subset of JSON Schema 2020-12 (json-schema.org) that tools use.
  *
- * Checked: type, enum, const, the limits of numbers, texts, arrays and objects, pattern, properties
- * and what belongs to them, items, contains, allOf, anyOf, oneOf, not, if, dependent..., and $ref
- * within the schema. Any other keyword says nothing: format, unevaluated..., $dynamicRef. */
+ * It supports type, enum, const, the limits on numbers, strings, arrays and objects, pattern,
+ * properties and related keywords, items, contains, allOf, anyOf, oneOf, not, if,
+ * dependentRequired, dependentSchemas and local $ref. Other keywords, such as format,
+ * unevaluatedProperties and $dynamicRef, are ignored. */
 #ifndef MCP_SCHEMA_H
 #define MCP_SCHEMA_H
 
@@ -15,19 +16,22 @@
 struct schema;
 
 enum {
-	SCHEMA_WHY_MAX = 512,      /* bytes of a reason, its NUL included */
-	SCHEMA_STEPS_MAX = 100000, /* rules looked at for one value: $ref and anyOf can multiply */
-	SCHEMA_DEPTH_MAX = 128,    /* rules within rules: $ref can go round for ever */
-	SCHEMA_PATTERNS_MAX = 256, /* in one schema */
+	SCHEMA_WHY_MAX = 512,      /* size of an error message buffer, including the NUL */
+	/* keyword evaluations per value; $ref and anyOf multiply them */
+	SCHEMA_STEPS_MAX = 100000,
+	SCHEMA_DEPTH_MAX = 128,    /* subschema nesting limit; stops $ref cycles */
+	SCHEMA_PATTERNS_MAX = 256, /* regular expressions per schema */
 };
 
-/* Takes a reference to text. ST_INVALID: why names what is wrong with it; ST_NOMEM. */
+/* Compile a JSON Schema. The result holds its own reference to document and must be freed with
+ * schema_free(). Returns ST_INVALID or ST_NOMEM on failure, with a message in reason. */
 CHECKED enum status schema_new(json_t *text, struct schema **ret, char why[SCHEMA_WHY_MAX]);
-/* Works on NULL. */
+/* Free a compiled schema. Accepts NULL. */
 void schema_free(struct schema *s);
 
-/* Does the value keep to the schema? Else why has the place in the value and the rule, such as
- * "/lines/2/width: must be at least 1". From one thread at a time.
+/* Return true if value conforms to the schema. Otherwise write the location and the violated
+ * constraint to reason, such as "/lines/2/width: must be at least 1". A schema must not be used by
+ * several threads at once.
  *
  * All keywords and patterns share one work budget. A value that exhausts it is invalid. */
 bool schema_check(struct schema *s, json_t *value, char why[SCHEMA_WHY_MAX]);

@@ -7,7 +7,7 @@
 
 #include "mcp/schema.h"
 
-/* --- Any value ---------------------------------------------------------------------------- */
+/* --- Keywords for any type ------------------------------------------------------------------- */
 
 static bool is_whole(const json_t *v)
 {
@@ -56,7 +56,7 @@ static bool keeps_type(struct check *c, const struct spot *at, json_t *says, jso
 }
 
 /* NOLINTBEGIN(misc-no-recursion): messages have a greatest depth */
-/* 1 and 1.0 are the same number. */
+/* Compare numbers by value, so that 1 equals 1.0. */
 static bool is_same_number(const json_t *a, const json_t *b)
 {
 	return json_is_integer(a) && json_is_integer(b)
@@ -136,7 +136,8 @@ static bool keeps_const(struct check *c, const struct spot *at, json_t *says, js
 
 /* --- Numbers ------------------------------------------------------------------------------ */
 
-/* a <=> b, exactly also for integers beyond 2^53. */
+/* Return -1, 0 or 1 as a is less than, equal to or greater than b. Exact for two integers, even
+ * above 2^53. */
 static int compare(const json_t *a, const json_t *b)
 {
 	if (json_is_integer(a) && json_is_integer(b))
@@ -193,9 +194,9 @@ static bool keeps_multiple(struct check *c, const struct spot *at, json_t *says,
 	       check_fails(c, at, "must be a multiple of %.17g", json_number_value(says));
 }
 
-/* --- How long, and how many --------------------------------------------------------------- */
+/* --- Length and size limits ------------------------------------------------------------------ */
 
-/* Code points: jansson takes no broken UTF-8. */
+/* Count the code points in a string. Jansson guarantees valid UTF-8. */
 static size_t length_of(const json_t *text)
 {
 	const char *at = json_string_value(text);
@@ -245,7 +246,8 @@ static bool keeps_pattern(struct check *c, const struct spot *at, json_t *says, 
 
 /* --- Arrays ------------------------------------------------------------------------------- */
 
-/* Schemas for the first items, one each: prefixItems, or items as it was until 2020-12. */
+/* Validate the leading items against one schema each: prefixItems, or the array form of items
+ * before draft 2020-12. */
 static bool keeps_prefix(struct check *c, const struct spot *at, json_t *says, json_t *schema,
                          json_t *value)
 {
@@ -459,7 +461,7 @@ static bool keeps_dependent_schemas(struct check *c, const struct spot *at, json
 	return true;
 }
 
-/* --- Schemas together --------------------------------------------------------------------- */
+/* --- Schema composition ---------------------------------------------------------------------- */
 
 static bool keeps_all(struct check *c, const struct spot *at, json_t *says, json_t *schema,
                       json_t *value)
@@ -532,7 +534,7 @@ static bool keeps_ref(struct check *c, const struct spot *at, json_t *says, json
 	return target == NULL || check_value(c, at, target, value);
 }
 
-/* In order, for a search. */
+/* Sorted by keyword for bsearch(). */
 static const struct rule rules[] = {
     {"$defs", HOLDS_MAP, NULL},
     {"$ref", HOLDS_NONE, keeps_ref},

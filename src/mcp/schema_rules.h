@@ -1,4 +1,5 @@
-/* The keywords of a schema: what each checks, and what schemas it holds. For schema.c alone. */
+/* JSON Schema keywords: how each is validated and which subschemas it contains. Private to schema.c
+ * and schema_rules.c. */
 #ifndef MCP_SCHEMA_RULES_H
 #define MCP_SCHEMA_RULES_H
 
@@ -7,41 +8,44 @@
 
 #include <jansson.h>
 
-/* A place in the value, for the reason. */
+/* Location within the JSON value being validated, linked from child to parent. Used in error
+ * messages. */
 struct spot {
-	const struct spot *outer; /* NULL: this is the value itself */
-	const char *key;          /* in an object, or ... */
-	size_t index;             /* ... in an array */
+	const struct spot *outer; /* NULL for the root value */
+	const char *key;          /* property name, or NULL for an array element */
+	size_t index;             /* array index, if key is NULL */
 };
 
 struct schema;
 
-/* One check under way. */
+/* State of one schema_validate() call. */
 struct check {
 	struct schema *schema;
-	unsigned steps; /* taken */
+	unsigned steps; /* counted against SCHEMA_STEPS_MAX */
 	unsigned depth;
-	size_t work_left; /* see check_charge() */
+	size_t work_left; /* see validator_charge() */
 	bool exhausted;   /* a limit was reached: the whole validation fails */
-	unsigned quiet;   /* > 0: in a part whose failure decides nothing yet */
-	char *why;        /* SCHEMA_WHY_MAX bytes */
+	unsigned quiet;   /* if nonzero, suppress error messages (e.g. inside anyOf) */
+	char *why;        /* error message buffer of SCHEMA_REASON_MAX bytes */
 };
 
-/* What a keyword holds, for a walk over all schemas within a schema. */
+/* How a keyword's value contains subschemas. Used to traverse a schema when compiling it. */
 enum holds { HOLDS_NONE, HOLDS_SCHEMA, HOLDS_LIST, HOLDS_MAP, HOLDS_PATTERN };
 
+/* Definition of one supported JSON Schema keyword. */
 struct rule {
 	const char *keyword;
 	enum holds holds;
-	/* says: the keyword's value in `schema`. False: broken, and told. */
+	/* Validate value against this keyword, whose value in schema is operand. On failure, record
+	 * the error and return false. NULL if the keyword only contains subschemas. */
 	bool (*keeps)(struct check *c, const struct spot *at, json_t *says, json_t *schema,
 	              json_t *value);
 };
 
-/* NULL: the keyword says nothing. */
+/* Return the rule for a JSON Schema keyword, or NULL if the keyword has none and is ignored. */
 const struct rule *rule_of(const char *keyword);
 
-/* Back in schema.c: */
+/* The functions below are implemented in schema.c. */
 
 enum { CHECK_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
 
@@ -50,16 +54,21 @@ enum { CHECK_WORK_PER_VALUE = 8 }; /* cost of visiting one JSON value */
 bool check_charge(struct check *c, size_t work);
 /* Count one of SCHEMA_STEPS_MAX steps. Returns false once any limit has been reached. */
 bool check_step(struct check *c);
-/* Check a part of the value, against a part of the schema. */
+/* Validate value, located at path, against a subschema. Returns false on a mismatch, which is
+ * described in v->reason, or if a work limit is reached. */
 bool check_value(struct check *c, const struct spot *at, json_t *schema, json_t *value);
-/* The same, and nothing is told when it fails. */
+/* Test value against a subschema without recording an error message. Used by keywords such as anyOf
+ * and not, for which a mismatch need not be an error. */
 bool check_quietly(struct check *c, const struct spot *at, json_t *schema, json_t *value);
-/* Note why it fails; returns false. */
+/* Write a printf-style error message, prefixed with path, to v->reason, unless errors are
+ * suppressed. Always returns false. */
 bool check_fails(struct check *c, const struct spot *at, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
-/* Does a text match a pattern of the schema? */
+/* Return true if the len bytes at text match pattern, a regular expression compiled with the
+ * schema. The match is charged to the work budget. */
 bool check_pattern(struct check *c, const char *pattern, const char *text, size_t len);
-/* Where a $ref leads; NULL: nowhere. */
+/* Resolve a local $ref, such as "#/$defs/name". Returns the borrowed subschema, or NULL if it does
+ * not exist. */
 json_t *check_target(const struct check *c, const char *ref);
 
 #endif

@@ -22,7 +22,7 @@ size_t url_origin_length(const char *url)
 	return host == 0 || !is_plain(url) ? 0 : scheme + host;
 }
 
-/* How much of base stays in front of what is told. */
+/* Return the length of the prefix of base to which a relative reference is appended. */
 static size_t kept_length(const char *base, const char *told)
 {
 	const size_t origin = url_origin_length(base);

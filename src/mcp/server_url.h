@@ -1,4 +1,4 @@
-/* URLs of MCP servers. */
+/* Validation and resolution of MCP server URLs. */
 #ifndef MCP_SERVER_URL_H
 #define MCP_SERVER_URL_H
 
@@ -7,11 +7,13 @@
 
 enum { SERVER_URL_MAX = 4096 };
 
-/* Of scheme, host and port; 0: it is not http or https, has no host, or has what has no place in a
- * request. */
+/* Return the length of the origin (scheme, host and port) at the start of url. Returns 0 if the URL
+ * is not http or https, has no host, is too long, or contains anything but visible ASCII
+ * characters. */
 size_t url_origin_length(const char *url);
-/* Another address of the same server, as it tells it: RFC 3986, 5.2, without dots. False: it is
- * none, or another server's, who would get our credentials. ret may be base. */
+/* Resolve a URL reference against base (RFC 3986, 5.2, without removing dot segments). Returns
+ * false if the reference is invalid or has a different origin, which would leak credentials to
+ * another server. ret may alias base. */
 bool url_resolve(const char *base, const char *told, char ret[SERVER_URL_MAX]);
 
 #endif

@@ -10,10 +10,10 @@
 
 #include <yaml.h>
 
-/* One YAML document on its way to JSON. */
+/* State for converting one YAML document to JSON. */
 struct reader {
 	yaml_document_t document;
-	unsigned values; /* seen so far */
+	unsigned values; /* number converted so far */
 	char *why;
 };
 
@@ -23,7 +23,7 @@ static json_t *complain(char *why, const char *what, const char *which)
 	return NULL;
 }
 
-/* --- YAML ----------------------------------------------------------------------------------- */
+/* --- YAML to JSON conversion ----------------------------------------------------------------- */
 
 static json_t *number(const char *text, char *why)
 {
@@ -36,12 +36,12 @@ static json_t *number(const char *text, char *why)
 	return whole ? json_integer(integer) : json_real(real);
 }
 
-/* Without quotes, as the core schema of YAML 1.2 reads it (section 10.3.2). */
+/* Convert an unquoted scalar according to the YAML 1.2 core schema (section 10.3.2). */
 static json_t *plain(const char *text, char *why)
 {
 	static const char *const words[] = {"",     "~",    "null",  "Null",  "NULL", "true",
 	                                    "True", "TRUE", "false", "False", "FALSE"};
-	static const char *const strange[] = {"0x", "0o", ".inf", ".nan"}; /* JSON has no such */
+	static const char *const strange[] = {"0x", "0o", ".inf", ".nan"}; /* not in JSON */
 	enum { TRUE_FROM = 5, FALSE_FROM = 8 };
 	const char *digits = text + (text[0] == '+' || text[0] == '-');
 	char *end;
@@ -132,7 +132,7 @@ static json_t *read_yaml(struct bytes_view text, char *why)
 		return NULL;
 	yaml_parser_set_input_string(&parser, text.at, text.len);
 	if (yaml_parser_load(&parser, &r.document) == 0) {
-		/* The file has one line more in front. */
+		/* libyaml counts lines from 0 and does not see the opening "---" line. */
 		(void)snprintf(why, SKILL_WHY_MAX, "line %zu: %s", parser.problem_mark.line + 2,
 		               parser.problem == NULL ? "no YAML" : parser.problem);
 	} else {
@@ -144,7 +144,7 @@ static json_t *read_yaml(struct bytes_view text, char *why)
 	return value;
 }
 
-/* --- Its rules ------------------------------------------------------------------------------- */
+/* --- Frontmatter validation ------------------------------------------------------------------ */
 
 static bool is_text(const json_t *value, size_t characters_max)
 {
@@ -156,7 +156,7 @@ static bool is_text(const json_t *value, size_t characters_max)
 	return n > 0 && n <= characters_max;
 }
 
-/* Lowercase letters, digits, and single hyphens between them. */
+/* A skill name consists of lowercase letters and digits, optionally separated by single hyphens. */
 static bool is_name(const json_t *value)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyz0123456789-";
@@ -195,7 +195,7 @@ static const char *broken_rule(const json_t *head)
 	return NULL;
 }
 
-/* What is between the lines of "---". */
+/* Find the text between the "---" delimiter lines. Returns false if either is missing. */
 static bool cut_out(struct bytes_view file, struct bytes_view *ret)
 {
 	const char *at = file.len == 0 ? "" : (const char *)file.at;

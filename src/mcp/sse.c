@@ -17,7 +17,8 @@ void event_id(const struct event_place *p, const char *anything, char ret[EVENT_
 		(void)snprintf(ret + n, (size_t)(EVENT_ID_MAX - n), "_%s", anything);
 }
 
-/* Digits up to end. False: there are others, or too many. */
+/* Parse an unsigned number and advance *at past it. Returns false if there are no digits or the
+ * value exceeds max. */
 static bool take_number(const char **at, const char *end, int base, uint64_t max, uint64_t *ret)
 {
 	const char *const digits = base == 16 ? "0123456789abcdef" : "0123456789";
@@ -45,7 +46,7 @@ static bool take_progress(const char *at, size_t len, double *ret)
 	if (len == 0 || len >= sizeof text)
 		return false;
 	memcpy(text, at, len);
-	/* What strtod() takes beyond what we write is not ours. */
+	/* Reject forms that strtod() accepts but sse_event_id_format() never writes. */
 	if (strspn(text, "0123456789.e+-") != len)
 		return false;
 	errno = 0;

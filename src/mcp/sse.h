@@ -1,12 +1,13 @@
-/* Events of a stream (HTML Living Standard, "Server-sent events"), and how ours are numbered.
+/* Encoding of server-sent events (HTML Living Standard, "Server-sent events") and their IDs.
  *
- * An id names a place in the record of one request, so any node can go on behind it:
+ * An event ID is a position in a call's journal, so any node can resume the stream from it:
  *
- *   STREAM-NUMBER[-PROGRESS][_ANYTHING]      1f3a9c02-3-40.5_9d
+ *   STREAM-NUMBER[-PROGRESS][_SUFFIX]      for example 1f3a9c02-3-40.5_9d
  *
- * STREAM and NUMBER are those of the session's event stream. PROGRESS is the last one told, which
- * no log has: a request that runs again elsewhere tells nothing below it. ANYTHING makes a new id
- * for the same place: some clients give up after five events with the same one. */
+ * STREAM and NUMBER identify an event in one of the session's streams. PROGRESS is the last
+ * progress value sent, which is not replicated; a call that is retried on another node suppresses
+ * lower values. SUFFIX gives distinct IDs to the same position, because some clients give up after
+ * five events with the same ID. */
 #ifndef MCP_SSE_H
 #define MCP_SSE_H
 
@@ -19,21 +20,25 @@
 
 enum { EVENT_ID_MAX = 96 };
 
+/* Decoded SSE event ID: the position from which a client resumes with Last-Event-ID. */
 struct event_place {
-	uint32_t stream; /* 0: the session's own one, for what belongs to no request */
-	uint64_t number; /* the last event that the client has */
-	double progress; /* the same; < 0: none was told */
+	uint32_t stream; /* journal stream, or 0 for the session's standalone stream */
+	uint64_t number; /* sequence number of the last event the client received */
+	double progress; /* last progress value sent; negative if none */
 };
 
-/* anything: at most 32 letters and digits; "": none. */
+/* Format id as STREAM-NUMBER[-PROGRESS][_SUFFIX] for an SSE id field. suffix is up to 32 letters
+ * and digits, or "" to omit it. */
 void event_id(const struct event_place *p, const char *anything, char ret[EVENT_ID_MAX]);
-/* False: it is none of ours. */
+/* Parse an event ID written by sse_event_id_format(), ignoring its suffix. Returns false if the
+ * text is not in that format. */
 bool event_id_parse(const char *text, size_t len, struct event_place *ret);
 
-/* Append one. id: NULL: none. retry_ms: how long the client shall wait before it connects again;
- * < 0: not said. data: in one line, perhaps empty. */
+/* Append an SSE event to b. The id field is omitted if id is NULL, and the client's reconnection
+ * delay is omitted if retry_ms is negative. data must be a single line and may be empty. */
 void event_put(struct buf *b, const char *id, int retry_ms, struct bytes_view data);
-/* Append what clients ignore: proxies and systems end what is silent. */
+/* Append an empty SSE comment to b. Clients ignore it, but it keeps proxies from closing an idle
+ * connection. */
 void event_comment(struct buf *b);
 
 #endif

@@ -46,7 +46,7 @@ static bool is_field(struct bytes_view line, const char *name, struct bytes_view
 	return true;
 }
 
-/* Digits only; what is longer than a day is none of our time. */
+/* Parse a retry field. Values that are not all digits or exceed one day are ignored. */
 static void take_retry(struct event_reader *r, struct bytes_view value)
 {
 	int64_t ms = 0;
@@ -65,7 +65,8 @@ static void take_field(struct event_reader *r, struct bytes_view line)
 	struct bytes_view value;
 
 	if (is_field(line, "data", &value)) {
-		/* Lines of one event are joined; JSON has no newline that means something. */
+		/* Join the data lines of an event with newlines, which are insignificant in
+		 * JSON. */
 		if (r->data.len > 0)
 			buf_u8(&r->data, '\n');
 		buf_bytes(&r->data, value.at, value.len);
@@ -78,7 +79,7 @@ static void take_field(struct event_reader *r, struct bytes_view line)
 	}
 }
 
-/* Up to the end of a line, which is CR, LF or both. False: that is not here yet. */
+/* Read a line terminated by CR, LF or CRLF. If it is incomplete, buffer it and return false. */
 static bool take_line(struct event_reader *r, struct cursor *from, struct bytes_view *ret)
 {
 	size_t n = 0;

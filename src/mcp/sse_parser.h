@@ -1,5 +1,5 @@
-/* Reads an event stream, as its client: WHATWG HTML, 9.2 "Server-sent events". Types of events are
- * not kept: MCP has one. */
+/* Client-side parser for event streams (WHATWG HTML, 9.2 "Server-sent events"). Event types are
+ * discarded because MCP uses only one. */
 #ifndef MCP_SSE_PARSER_H
 #define MCP_SSE_PARSER_H
 
@@ -8,31 +8,38 @@
 #include "base/buf.h"
 
 enum {
-	EVENT_LAST_MAX = 256, /* bytes of an id; longer ones are forgotten */
+	EVENT_LAST_MAX = 256, /* size of an event ID buffer; longer IDs are ignored */
 	EVENT_RETRY_MAX_MS = 86400000,
-	EVENT_DATA_MAX = 64 << 20, /* of one event: four times the longest answer */
+	EVENT_DATA_MAX = 64 << 20, /* bytes per event: four times the largest response */
 };
 
+/* Incremental parser for a stream of server-sent events. */
 struct event_reader {
-	char last[EVENT_LAST_MAX]; /* id of the last event that had one; "": none */
-	char id[EVENT_LAST_MAX];   /* ... of that which is read now */
-	int64_t retry_ms;          /* to wait before the next connection; < 0: it was not said */
-	struct buf line;           /* which is not at its end yet */
+	char last[EVENT_LAST_MAX]; /* value for Last-Event-ID; "" if none */
+	char id[EVENT_LAST_MAX];   /* ID of the event being parsed */
+	int64_t retry_ms;          /* server's reconnection delay; negative if not specified */
+	struct buf line;           /* incomplete line from earlier input */
 	struct buf data;
-	bool told; /* data was given away */
-	bool cut;  /* the last byte was CR: LF belongs to it */
+	bool told; /* data was returned and is cleared on the next call */
+	bool cut;  /* the last byte was CR, so skip a following LF */
 };
 
-/* data_max: bytes of one event. */
+/* Initialize an SSE parser that accepts events of up to data_max bytes. Release it with
+ * sse_parser_close(). */
 void event_reader_open(struct event_reader *r, size_t data_max);
+
+/* Free the parser's buffers, but not the struct itself. */
 void event_reader_close(struct event_reader *r);
-/* The next stream of bytes goes on behind the last event. */
+/* Prepare the parser for a reconnection: discard any partial event, but keep the last event ID and
+ * the retry delay. */
 void event_reader_restart(struct event_reader *r);
 
-/* Read on. True: *ret is the data of an event, until the next call. False: all was read; events
- * without data are not told. */
+/* Consume input up to the end of the next event that has data. Returns true with the data in *ret,
+ * valid until the next call. Returns false if more input is needed or an error occurred; see
+ * sse_parser_status(). */
 bool event_reader_next(struct event_reader *r, struct cursor *from, struct bytes_view *ret);
-/* ST_LIMIT: an event is too long, and the rest of this stream worth nothing. ST_NOMEM. */
+/* Return ST_OK, ST_LIMIT if an event exceeded the size limit, or ST_NOMEM. After an error, the rest
+ * of the stream cannot be parsed. */
 CHECKED enum status event_reader_status(const struct event_reader *r);
 
 #endif

@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A counter's family has no _total in OpenMetrics. */
+/* Return the length of the metric family name. In OpenMetrics, it excludes a counter's _total
+ * suffix. */
 static size_t family_len(const struct exposition *x)
 {
 	const size_t len = strlen(x->metric->name);
@@ -16,7 +17,8 @@ static size_t family_len(const struct exposition *x)
 	                                                                            : len;
 }
 
-/* Help texts hold neither backslashes nor line ends: a test says so. */
+/* Write the metadata lines once per metric. Help text is not escaped: a test checks that it
+ * contains no backslashes or newlines. */
 static void put_heading(struct exposition *x)
 {
 	const struct metric *m = x->metric;

@@ -1,4 +1,4 @@
-/* Text of metrics, as Prometheus reads it: its own format, or OpenMetrics 1.0.0. Pure. */
+/* Formats metrics in the Prometheus text format or OpenMetrics 1.0.0. Performs no I/O. */
 #ifndef METRICS_EXPOSITION_H
 #define METRICS_EXPOSITION_H
 
@@ -10,25 +10,30 @@
 
 enum exposition_format { FORMAT_PROMETHEUS, FORMAT_OPENMETRICS };
 
+/* Writer that appends metric samples to a buffer. */
 struct exposition {
 	struct buf *b;
 	enum exposition_format format;
-	const struct metric *metric; /* whose samples follow */
-	bool headed;                 /* its name, type and meaning are written */
+	const struct metric *metric; /* the metric being written */
+	bool headed;                 /* its HELP and TYPE lines have been written */
 };
 
 /* One label of a sample. */
 struct exposition_label {
 	const char *name;
-	const char *value; /* any text: it is escaped */
+	const char *value; /* arbitrary text; escaped on output */
 };
 
-/* One sample of x->metric: a NAN is none. */
+/* Write one sample of x->metric, preceded by the HELP and TYPE lines if it is the first. Writes
+ * nothing if `value` is NaN. */
 void exposition_put(struct exposition *x, const struct exposition_label *labels, size_t n_labels,
                     double value);
-/* With one label, or none when label is NULL. */
+/* Write one sample of x->metric with a single label, or with no labels if `label` is NULL. Writes
+ * nothing if `value` is NaN. */
 void exposition_one(struct exposition *x, const char *label, const char *value_of_label,
                     double value);
+
+/* Write `h` as the _bucket, _sum and _count samples of x->metric, with durations in seconds. */
 void exposition_histogram(struct exposition *x, const struct exposition_label *labels,
                           size_t n_labels, const struct histogram *h);
 

@@ -1,4 +1,4 @@
-/* Times in buckets with fixed bounds, as Prometheus wants them. */
+/* Prometheus-style duration histograms with fixed bucket bounds. */
 #ifndef METRICS_HISTOGRAM_H
 #define METRICS_HISTOGRAM_H
 
@@ -6,26 +6,32 @@
 
 enum { HISTOGRAM_BUCKETS = 16 };
 
-/* Which bounds a histogram has. */
+/* Selects the bucket bounds of a histogram. */
 enum histogram_scale {
-	SCALE_INCIDENT, /* 10 ms to 10 min, around the runbooks' 15 s, 30 s and 5 min */
+	/* 10 ms to 10 min; includes the runbook targets of 15 s, 30 s and 5 min */
+	SCALE_INCIDENT,
 	SCALE_REQUEST,  /* 50 us to 5 s */
 };
 
+/* A distribution of durations. To initialize, zero it and set `scale`. */
 struct histogram {
 	enum histogram_scale scale;
-	uint64_t counts[HISTOGRAM_BUCKETS + 1]; /* by bucket, not cumulative; last: beyond all */
+	/* per bucket, not cumulative; the last is +Inf */
+	uint64_t counts[HISTOGRAM_BUCKETS + 1];
 	uint64_t n;
 	int64_t sum_us;
 };
 
-/* The upper bounds of a scale, HISTOGRAM_BUCKETS of them, growing. */
+/* Return a static array of the scale's HISTOGRAM_BUCKETS upper bounds, in microseconds and
+ * ascending order. */
 const int64_t *histogram_bounds_us(enum histogram_scale scale);
+
+/* Record a duration in microseconds. Negative values count as 0. */
 void histogram_add(struct histogram *h, int64_t us);
-/* The mean in seconds; NAN: it is empty. */
+/* Return the mean in seconds, or NaN if the histogram is empty. */
 double histogram_mean_s(const struct histogram *h);
-/* The time in seconds that this share (0 to 1) of them did not exceed, as exact as its bucket:
- * evenly filled. Beyond all bounds: the last one. NAN: it is empty. */
+/* Estimate a quantile (0 to 1) in seconds by linear interpolation within its bucket. Returns the
+ * highest finite bound if it falls in the +Inf bucket, or NaN if the histogram is empty. */
 double histogram_share_s(const struct histogram *h, double share);
 
 #endif

@@ -6,8 +6,8 @@
 #include <string.h>
 
 enum {
-	CLOCK_JUMP_US = 500000, /* beyond what slewing does between two turns */
-	STALL_US = 10000,       /* earlier is the scheduler's ordinary grain */
+	CLOCK_JUMP_US = 500000, /* more than clock slewing can cause between two ticks */
+	STALL_US = 10000,       /* shorter delays are normal scheduling jitter */
 };
 
 const unsigned metric_http_codes[METRIC_HTTP_CODES] = {200, 400, 404, 405, 408, 413, 414,
@@ -23,7 +23,8 @@ void metrics_init(struct metrics *m)
 	}
 }
 
-/* NULL: there are too many names. */
+/* Return the counters for `peer`, adding them if needed. Returns NULL if the table is full or the
+ * name is too long. */
 static struct metric_member *member_of(struct metrics *m, const char *peer)
 {
 	struct metric_member *one;
@@ -173,8 +174,9 @@ void metrics_elected(struct metrics *m, int64_t now_us, const struct raft_view *
 	r->term = raft->term;
 }
 
-/* Any majority shares a member with the one that elected this node, and that member's promise to
- * the old leader was over when it voted; the lease had ended lease_guard_ms before that. */
+/* Record the failover time and a lower bound on how long ago the old leader's lease expired. Every
+ * quorum shares a member with the one that elected this node. That member's promise to the old
+ * leader had expired when it voted, and the lease expired lease_guard_ms earlier. */
 static void note_takeover(struct metrics *m, const struct metrics_turn *t)
 {
 	struct reign *r = &m->reign;

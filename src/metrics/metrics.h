@@ -1,13 +1,12 @@
-/* What a node measures of itself: counters, histograms, and the story of a partition.
+/* A node's counters, histograms and partition tracking.
  *
- * Pure: events and times come in, figures are kept; the node's other files call it, and
- * metrics_table.c tells what each figure is called. Recording costs some tens of nanoseconds and
- * allocates nothing. Times are CLOCK_BOOTTIME in microseconds.
+ * Other modules report events here, and metrics_table.c defines the exported names. Recording takes
+ * tens of nanoseconds and performs no I/O or allocation. Times are CLOCK_BOOTTIME in microseconds.
  *
- * A partition, as counted here, begins when a member is lost while none was, and ends when the
- * node serves with all members heard; what happens before it served so for the first time is its
- * start. That a member's process died looks the same from here, and
- * is counted the same: to its clients it is. */
+ * For these metrics, a partition starts when the first member becomes unreachable, and ends when
+ * this node is serving with all members reachable. Events before the node first reaches that state
+ * are part of startup and do not count. A crashed member also counts as a partition, because it
+ * looks the same to this node and to clients. */
 #ifndef METRICS_METRICS_H
 #define METRICS_METRICS_H
 
@@ -58,44 +57,48 @@ enum metric_outcome {
 
 enum metric_countdown { COUNTDOWN_BEGUN, COUNTDOWN_ABORTED, COUNTDOWN_OVER, METRIC_COUNTDOWNS };
 
-/* Status codes of HTTP that are counted each; others together. */
+/* Sizes of the counter arrays for HTTP status codes and store results. */
 enum {
 	METRIC_HTTP_CODES = 13,
-	METRIC_RESULTS = 64 /* enum store_result has fewer */
+	METRIC_RESULTS = 64 /* upper bound on the values of enum store_result */
 };
-extern const unsigned metric_http_codes[METRIC_HTTP_CODES]; /* the last one, 0: others */
+/* HTTP status codes with their own counter. The last entry, 0, covers all other codes. */
+extern const unsigned metric_http_codes[METRIC_HTTP_CODES];
 
+/* How often one member became unreachable and reachable. */
 struct metric_member {
 	char name[NODE_NAME_MAX];
 	uint64_t losses;
 	uint64_t returns;
 };
 
-/* A partition under way. */
+/* Timing of the current partition, for the detection and recovery metrics. */
 struct incident {
 	bool open;
-	int64_t began_us;    /* the last word of the first member lost */
-	int64_t heal_us;     /* the first member heard again since the last loss; 0: none */
-	int64_t order_us;    /* the first order of an operator; 0: none */
+	int64_t began_us;    /* last contact with the first member that became unreachable */
+	int64_t heal_us;     /* when a member first became reachable after the latest loss, or 0 */
+	int64_t order_us;    /* time of the first operator command, or 0 */
 	bool syncing;        /* not all members have applied sync_index */
-	uint64_t sync_index; /* committed when the heal began */
+	uint64_t sync_index; /* commit index when the partition began to heal */
 };
 
-/* This node's own leadership in its present term. */
+/* This node's leadership state in the current Raft term, used to measure failover time. */
 struct reign {
 	bool leads;
-	bool served;        /* it has served in this term */
-	uint64_t term;      /* as last seen, whoever leads */
-	int64_t elected_us; /* when it was elected */
-	int64_t empty_us;   /* the last word of the leader before it; 0: there was none */
+	bool served;        /* this node has served as leader in this term */
+	uint64_t term;      /* latest term seen, regardless of the leader */
+	int64_t elected_us; /* when this node was elected */
+	int64_t empty_us;   /* last contact with the previous leader, or 0 if there was none */
 };
 
+/* The counters and histograms that a node has recorded since it started. metrics_table.c describes
+ * each one. */
 struct metrics {
-	bool whole; /* this node has served with all members heard: before that, nobody is lost */
+	bool whole; /* has served with all members reachable; enables partition tracking */
 	struct incident incident;
 	struct reign reign;
-	char leader[NODE_NAME_MAX]; /* known now; "": none */
-	char before[NODE_NAME_MAX]; /* the one before that; "": none yet */
+	char leader[NODE_NAME_MAX]; /* current leader; empty if unknown */
+	char before[NODE_NAME_MAX]; /* empty if there was none */
 
 	struct histogram detection;
 	struct histogram duration;
@@ -112,75 +115,96 @@ struct metrics {
 	uint64_t outcomes[METRIC_ENDPOINTS][METRIC_OUTCOMES];
 	uint64_t state_changes[CLUSTER_STATES];
 	uint64_t countdowns[METRIC_COUNTDOWNS];
-	uint64_t alarms[ALARMS]; /* raised */
+	uint64_t alarms[ALARMS]; /* times each alarm was raised */
 	uint64_t http[METRIC_HTTP_CODES];
-	uint64_t too_large[METRIC_RESULTS]; /* refused before the log, by enum store_result */
+	/* values rejected before proposal, by enum store_result */
+	uint64_t too_large[METRIC_RESULTS];
 	uint64_t partitions;
-	uint64_t automatic; /* recoveries */
-	uint64_t by_hand;   /* recoveries with an operator's order */
+	uint64_t automatic; /* partitions that ended without an operator command */
+	uint64_t by_hand;   /* partitions that ended after an operator command */
 	uint64_t leader_changes;
 	uint64_t leader_deaths;
 	uint64_t term_changes;
-	uint64_t clock_jumps; /* of the wall clock */
+	uint64_t clock_jumps; /* wall clock steps detected */
 	int64_t clock_jump_us;
 
 	int64_t
-	    wall_offset_us; /* wall clock less monotonic one, in the last turn; 0: no turn yet */
-	int64_t due_us;     /* when the next turn was due; 0: not known */
+	    wall_offset_us; /* wall time minus monotonic time at the last tick; initially 0 */
+	int64_t due_us;     /* when the next loop iteration is due, or 0 if unknown */
 
 	size_t n_members;
 	struct metric_member members[MEMBERS_MAX];
 };
 
+/* Zero all metrics and set the histogram scales. */
 void metrics_init(struct metrics *m);
 
-/* A member was heard again (up) or lost. silent_us: since its last word. commit: known by now. */
+/* Record that `peer` became reachable (`up`) or unreachable. idle_us is the time since the last
+ * contact with it, and `commit` is the current commit index. */
 void metrics_member(struct metrics *m, int64_t now_us, const char *peer, bool up, int64_t silent_us,
                     uint64_t commit);
 
-/* The life cycle moved. silent_us: since the majority, or the leader, was last heard. */
+/* Record a transition to cluster state `to`. idle_us is the time since the last contact with the
+ * quorum or the leader, which is recorded if the node is now fenced. */
 void metrics_state(struct metrics *m, enum cluster_state to, int64_t silent_us);
 
-/* Another leader is known; "": none any more. */
+/* Record the current leader and count leader changes. `name` is empty if no leader is known. */
 void metrics_leader(struct metrics *m, const char *name);
-/* Whose place self took, or takes, when it is elected; "": nobody's. */
+/* Return the name of the leader that node `self` replaced, or would replace if elected. Returns an
+ * empty string if there is none. */
 const char *metrics_leader_before(const struct metrics *m, const char *self);
+
+/* Record that an alarm was raised. */
 void metrics_alarm(struct metrics *m, enum alarm alarm);
+
+/* Record that a minority shutdown countdown started, was aborted or expired. */
 void metrics_countdown(struct metrics *m, enum metric_countdown what);
 
-/* An operator ordered something about members or their view. */
+/* Record an operator command that affects membership or the cluster view. If a partition is active,
+ * its recovery will count as manual. */
 void metrics_order(struct metrics *m, int64_t now_us);
 
-/* The order of that moment was refused: it has not helped. */
+/* Discard the operator command recorded at issued_us because it was rejected, so that it does not
+ * make the recovery count as manual. */
 void metrics_order_refused(struct metrics *m, int64_t given_us);
 
-/* One turn of the loop. */
+/* Node state passed to metrics_tick() on each event loop iteration. */
 struct metrics_turn {
 	int64_t now_us;
 	int64_t wall_us;
 	enum cluster_state state;
 	bool may_serve;
 	const struct raft_view *raft;
-	int64_t guard_us; /* lease_guard_ms */
+	int64_t guard_us; /* the lease_guard_ms setting, in microseconds */
 };
+
+/* Detect clock jumps, loop stalls, term changes and the end of a failover or partition. Call on
+ * every event loop iteration. */
 void metrics_turn(struct metrics *m, const struct metrics_turn *t);
 
-/* True while metrics_synced() is to be told how far the members are. */
+/* Return true while members are catching up after a partition. The caller should then report their
+ * progress with metrics_record_applied(). */
 bool metrics_wants_sync(const struct metrics *m);
-/* The index that every member of the newest configuration is known to have applied. */
+/* Report the log index that every member of the latest configuration is known to have applied.
+ * Records the catch-up time after a partition once all members have caught up. */
 void metrics_synced(struct metrics *m, int64_t now_us, uint64_t applied);
 
-/* True when this node was elected since the last call, so that metrics_elected() is to be told
- * since when metrics_leader_before() is silent. -1: there was none. */
+/* Return true if this node has won an election that has not yet been reported with
+ * metrics_record_election(). */
 bool metrics_wants_elected(const struct metrics *m, const struct raft_view *raft);
+
+/* Record that this node became leader. idle_us is the time since the last contact with
+ * metrics_previous_leader(), or -1 if there was no previous leader. */
 void metrics_elected(struct metrics *m, int64_t now_us, const struct raft_view *raft,
                      int64_t silent_us);
 
+/* Record the outcome and latency of a completed request. */
 void metrics_operation(struct metrics *m, enum metric_endpoint endpoint,
                        enum metric_operation operation, enum metric_outcome outcome, int64_t us);
-/* Count an answer of HTTP. */
+/* Increment the counter for an HTTP status code. `counts` is indexed like metric_http_codes. */
 void metrics_http(uint64_t counts[METRIC_HTTP_CODES], unsigned code);
-/* A value was too large to become a command; how: the store_result that says so. */
+/* Count a value that was rejected as too large for a store command. `result` is the enum
+ * store_result value that identifies the limit. */
 void metrics_too_large(struct metrics *m, unsigned how);
 
 #endif

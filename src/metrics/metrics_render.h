@@ -1,4 +1,4 @@
-/* All metrics as text: each line of the table, from one view. Pure. */
+/* Renders the metrics in metrics_table as text. Performs no I/O. */
 #ifndef METRICS_METRICS_RENDER_H
 #define METRICS_METRICS_RENDER_H
 
@@ -6,7 +6,8 @@
 #include "metrics/exposition.h"
 #include "metrics/metrics_view.h"
 
-/* pattern: only metrics whose name holds it; NULL: all. */
+/* Append the metrics in `v` to `b` in the given format. If `pattern` is not NULL, include only
+ * metrics whose names contain that substring. */
 void metrics_render(const struct metrics_view *v, enum exposition_format format,
                     const char *pattern, struct buf *b);
 

@@ -3,11 +3,12 @@
 #include <math.h>
 #include <stdio.h>
 
-/* RB-010, "Runbook Metrics". */
+/* Targets from runbook RB-010, "Runbook Metrics". */
 enum { DETECTION_TARGET_S = 30, MANUAL_TARGET_S = 300 };
 static const double automatic_target = 0.95;
 
-/* The bound of the highest bucket in use. */
+/* Return the upper bound of the highest nonempty bucket in seconds, or NaN if the histogram is
+ * empty. */
 static double worst_s(const struct histogram *h)
 {
 	int i = HISTOGRAM_BUCKETS;
@@ -73,7 +74,7 @@ static void print_value(const struct runbook_metric *r, char *ret, size_t cap)
 		(void)snprintf(ret, cap, "%.3f sec", r->value);
 }
 
-/* Why a target is missed, as far as the figures tell. */
+/* Print a hint for each missed target. */
 static void print_reasons(const struct metrics *m, const struct runbook_metric all[RUNBOOK_METRICS],
                           struct buf *b)
 {

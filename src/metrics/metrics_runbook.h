@@ -1,4 +1,4 @@
-/* The runbook metrics of RB-010, each against its target. */
+/* Compares partition detection and recovery metrics with their targets in runbook RB-010. */
 #ifndef METRICS_METRICS_RUNBOOK_H
 #define METRICS_METRICS_RUNBOOK_H
 
@@ -7,19 +7,25 @@
 
 enum { RUNBOOK_METRICS = 3 };
 
+/* The target and measured value of one metric in runbook RB-010. */
 struct runbook_metric {
-	const char *title; /* as RB-010 calls it */
-	const char *word;  /* its label */
+	const char *title; /* name used in RB-010 */
+	const char *word;  /* value of the Prometheus "metric" label */
 	double target;     /* seconds, or a ratio */
-	double value;      /* mean; NAN: there was none */
-	double worst;      /* upper bound of the worst one, in seconds; NAN: none, or a ratio */
-	uint64_t n;        /* how many there were */
-	bool ratio;        /* more is better; else seconds, less is better */
+	double value;      /* mean or ratio; NaN if there are no samples */
+	/* upper bound on the largest sample, in seconds; NaN if empty or a ratio */
+	double worst;
+	uint64_t n;        /* number of samples */
+	/* true for a ratio (higher is better), false for seconds (lower is better) */
+	bool ratio;
 };
 
+/* Compute the metrics of runbook RB-010, in this order: partition detection time, automatic
+ * recovery ratio and manual recovery time. */
 void runbook_metrics(const struct metrics *m, struct runbook_metric ret[RUNBOOK_METRICS]);
 
-/* As a table for a terminal. */
+/* Append a plain-text table of the runbook metrics and their targets to `b`, with a hint for each
+ * missed target. */
 void runbook_print(const struct metrics *m, struct buf *b);
 
 #endif

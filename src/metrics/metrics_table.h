@@ -1,8 +1,9 @@
-/* Every metric of /metrics: one line of a table each, from which the exposition, its reference
- * (doc/reference/metrics.md) and the tests come. Adding one is a line here and a function.
+/* The table of all metrics served at /metrics. It drives the output, the reference
+ * (doc/reference/metrics.md) and the tests. To add a metric, add a row and the field or callback
+ * that supplies its value.
  *
- * Names follow Prometheus' conventions: base units, _total behind what only grows. A name, once
- * released, keeps its meaning: alerts and dashboards are written against it. */
+ * Names follow the Prometheus conventions: base units, and a _total suffix for counters. A released
+ * name must keep its meaning, because alerts and dashboards depend on it. */
 #ifndef METRICS_METRICS_TABLE_H
 #define METRICS_METRICS_TABLE_H
 
@@ -12,7 +13,7 @@
 
 enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM };
 
-/* The headings of the reference, in its order. */
+/* Sections of the metrics reference, in order. */
 #define METRIC_GROUP_MAP(X)                                             \
 	X(RUNBOOK, "What the runbooks' alerts and targets are about")   \
 	X(VERDICT, "The verdict of this node")                          \
@@ -31,35 +32,39 @@ enum metric_group {
 	    METRIC_GROUPS
 };
 
-/* Where the samples come from. */
+/* Where a metric's samples come from. */
 enum metric_source {
-	FROM_VIEW,      /* a double of struct metrics_view */
-	FROM_PEER,      /* a double of struct metrics_peer, for each of them */
-	FROM_HISTOGRAM, /* a histogram of struct metrics */
+	FROM_VIEW,      /* a double field of struct metrics_view */
+	FROM_PEER,      /* a double field of struct metrics_peer; one sample per member */
+	FROM_HISTOGRAM, /* a histogram field of struct metrics */
 	FROM_FUNCTION,
 };
 
 struct exposition;
 struct metrics_view;
 
+/* Definition of one exported Prometheus metric. */
 struct metric {
 	enum metric_group group;
 	enum metric_type type;
-	const char *name;   /* of a counter with _total */
-	const char *unit;   /* seconds, bytes, ratio: the name ends in it; "": a number of things */
-	const char *labels; /* "node", "endpoint operation"; "": none */
-	const char *help;   /* one line: what it is and where it is from */
+	const char *name;   /* includes the _total suffix for counters */
+	const char *unit;   /* "seconds", "bytes" or "ratio", as in the name; empty for counts */
+	const char *labels; /* space-separated label names; may be empty */
+	const char *help;   /* one-line HELP text */
 	enum metric_source source;
-	size_t at; /* FROM_VIEW, FROM_PEER, FROM_HISTOGRAM: of the field */
-	void (*put)(struct exposition *x, const struct metrics_view *v); /* FROM_FUNCTION */
+	size_t at; /* offset of the source field; unused for METRIC_FROM_FUNCTION */
+	/* writes the samples for METRIC_FROM_FUNCTION */
+	void (*put)(struct exposition *x, const struct metrics_view *v);
 };
 
 extern const struct metric metrics_table[];
 extern const size_t metrics_n;
 
+/* Return the Prometheus name of a metric type, as a static string. */
 const char *metric_type_name(enum metric_type type);
 
-/* doc/reference/metrics.md: `erlmcp-admin metrics --reference`. */
+/* Append the Markdown reference of all metrics to `b`. `erlmcp-admin metrics --reference` uses this
+ * to generate doc/reference/metrics.md. */
 void metrics_reference(struct buf *b);
 
 #endif

@@ -3,7 +3,7 @@
 #include <math.h>
 #include <string.h>
 
-/* A struct is doubles from this place to its end. */
+/* Set a struct's fields to NaN, from byte offset `from` to `size`. They must all be doubles. */
 static void set_nan(void *base, size_t from, size_t size)
 {
 	const double nan_value = (double)NAN;
@@ -127,7 +127,7 @@ static void put_verdict(struct metrics_view *v, const struct cluster_status *c, 
 	v->state_age_seconds = positive_s(now_us - c->state_since_us);
 	v->reachable_members = c->reachable;
 	v->needed_members = c->needed;
-	/* Who stores nothing is in sight, and no help when another one is lost. */
+	/* A reachable member that cannot store log entries adds no failure tolerance. */
 	v->spare_members =
 	    (double)(c->storing < c->reachable ? c->storing : c->reachable) - (double)c->needed;
 	v->configured_voters = c->configured;

@@ -1,7 +1,7 @@
-/* What /metrics is made of, gathered at one moment: plain data.
+/* The values served at /metrics, collected at one point in time.
  *
- * A field is named after its metric; what it means stands in metrics_table.c. NAN: there is
- * nothing to tell. Bytes, seconds, counts: all are doubles, as in what is exposed. */
+ * Fields are named after their metrics, which metrics_table.c describes. All values are doubles, as
+ * in Prometheus. NaN omits the sample. */
 #ifndef METRICS_METRICS_VIEW_H
 #define METRICS_METRICS_VIEW_H
 
@@ -12,12 +12,12 @@
 #include "metrics/upstream_stats.h"
 
 enum {
-	METRICS_DEVICES_MAX = 64, /* network devices of a host with many containers */
+	METRICS_DEVICES_MAX = 64, /* enough network devices for a host with many containers */
 	METRICS_DEVICE_NAME = 32, /* IFNAMSIZ is 16 */
 	METRICS_LIMITS_MAX = 32,
 };
 
-/* One expected member. */
+/* Metric values for one expected cluster member. NaN omits the sample. */
 struct metrics_peer {
 	const char *node;
 	double up;
@@ -38,22 +38,26 @@ struct metrics_peer {
 	double raft_match_index;
 };
 
+/* Metric values for one network interface. */
 struct metrics_device {
 	char name[METRICS_DEVICE_NAME];
 	double receive_errors;
 };
 
+/* The usage, maximum and rejection count of one resource limit. */
 struct metrics_limit {
-	const char *name; /* static */
-	double in_use;    /* NAN: there are many of what it limits */
+	const char *name; /* static string */
+	double in_use;    /* NaN if the limit applies to each of many objects */
 	double limit;
 	double refusals;
 };
 
+/* All metric values for one scrape. NaN omits the sample. Every field from erlang_cluster_members
+ * onward must be a double. */
 struct metrics_view {
 	const struct metrics *recorded;
 	const char *node;
-	char cluster_id[24]; /* "": it has none */
+	char cluster_id[24]; /* empty if the node has no cluster ID */
 	enum cluster_state state;
 	unsigned alarms_active[ALARMS];
 	size_t n_peers;
@@ -142,14 +146,15 @@ struct metrics_view {
 	double process_start_time_seconds;
 };
 
-/* Fill in what follows from what was recorded; all else is NAN, or empty. Borrows. */
+/* Initialize `v` with the values derived from `recorded`, which must outlive it. All other values
+ * are NaN or empty. */
 void metrics_view_init(struct metrics_view *v, const struct metrics *recorded);
 
-/* What the cluster module and Raft know. Names are borrowed. */
+/* Fill in the cluster, Raft and per-member metrics of `v`. Member names are borrowed from `c`. */
 void metrics_view_cluster(struct metrics_view *v, const struct cluster_status *c,
                           const struct raft_view *raft, int64_t now_us);
 
-/* The peer of this name; NULL: it is no expected member. */
+/* Return the metrics of the member named `node`, or NULL if it is not an expected member. */
 struct metrics_peer *metrics_view_peer(struct metrics_view *v, const char *node);
 
 #endif

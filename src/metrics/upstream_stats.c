@@ -1,4 +1,4 @@
-/* MCP servers of others, as /metrics tells of them. */
+/* Prometheus metrics for upstream MCP servers. */
 #include "metrics/upstream_stats.h"
 
 #include "metrics/exposition.h"

@@ -1,4 +1,4 @@
-/* What is measured of an MCP server of others: plain data, copied between threads. */
+/* Status and statistics of upstream MCP servers. */
 #ifndef METRICS_UPSTREAM_STATS_H
 #define METRICS_UPSTREAM_STATS_H
 
@@ -7,11 +7,11 @@
 #include "metrics/histogram.h"
 
 #define UPSTREAM_STATE_MAP(X)                                                           \
-	X(STARTING, "starting")   /* it has not told yet what it offers */              \
-	X(UP, "up")               /* a process or connection is there */                \
-	X(RESTING, "resting")     /* none is, as nobody needs it; the next call does */ \
-	X(ELSEWHERE, "elsewhere") /* the one of the whole cluster is at another node */ \
-	X(FAILED, "failed")       /* it is tried again later: `why` */
+	X(STARTING, "starting")   /* its catalog has not arrived yet */              \
+	X(UP, "up")               /* has a process or connection */                \
+	X(RESTING, "resting")     /* idle; the next call starts it */ \
+	X(ELSEWHERE, "elsewhere") /* another node runs the only instance */ \
+	X(FAILED, "failed")       /* will be retried; see last_error */
 
 enum upstream_state {
 #define UPSTREAM_STATE_ENUM(name, word) UPSTREAM_##name,
@@ -20,26 +20,28 @@ enum upstream_state {
 	    UPSTREAM_STATES
 };
 
+/* Status and statistics of one upstream MCP server. It contains no pointers, so it can be copied
+ * between threads. */
 struct upstream_figures {
 	char name[132];
-	char version[64]; /* as it says; "": it did not yet */
+	char version[64]; /* as reported by the upstream; empty until known */
 	enum upstream_state state;
-	int64_t since_ms; /* that long it is in that state */
+	int64_t since_ms; /* time spent in the current state */
 	uint32_t tools;
-	uint32_t resources; /* and templates */
+	uint32_t resources; /* includes resource templates */
 	uint32_t prompts;
-	uint32_t processes; /* or connections */
-	uint32_t clients;   /* that have one of their own */
-	uint32_t calls;     /* under way */
-	uint64_t restarts;  /* after it ended by itself */
+	uint32_t processes; /* processes (stdio) or connections (HTTP) */
+	uint32_t clients;   /* clients with a dedicated instance */
+	uint32_t calls;     /* calls in flight */
+	uint64_t restarts;  /* restarts after unexpected termination */
 	struct histogram times;
-	char why[256];  /* it failed last; "": never */
-	char said[256]; /* last on standard error */
+	char why[256];  /* empty if the upstream has never failed */
+	char said[256]; /* most recent output on standard error */
 };
 
-enum { UPSTREAMS_MAX = 256 }; /* that are told of */
+enum { UPSTREAMS_MAX = 256 }; /* maximum number of upstreams reported */
 
-/* Static. */
+/* Return the lowercase name of an upstream state, as a static string. */
 const char *upstream_state_name(enum upstream_state state);
 
 #endif

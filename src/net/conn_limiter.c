@@ -5,18 +5,19 @@
 
 enum {
 	HASH_BITS = 10,
-	SLOT_BITS = 16, /* a number: its slot, and how often the slot was used */
-	SIZES = 17,     /* hosts are sorted by the binary logarithm of what they have */
-	HOARD = 8,      /* this part of all loans is much for one address */
+	SLOT_BITS = 16, /* low bits of an ID hold the table index; the rest, the generation */
+	SIZES = 17,     /* hosts are grouped by log2 of their connection count */
+	HOARD = 8,      /* one address's share is excessive above max_evictable divided by this */
 };
 
-/* An address that has places on loan. */
+/* A source address that has evictable connections. */
 struct places_host {
-	struct queue same_hash; /* or in the list of free ones */
+	struct queue same_hash; /* link in a hash chain or the free list */
 	uint64_t address;
 	unsigned n;
 	struct {
-		struct queue same_size; /* in its rank, of the hosts with about as many places */
+		/* link in the host list for this priority and size class */
+		struct queue same_size;
 		struct queue places;    /* oldest first */
 		unsigned n;
 	} of[PLACE_KEPT];
@@ -24,13 +25,13 @@ struct places_host {
 
 struct slot {
 	struct place *place;
-	uint64_t used; /* how often */
-	size_t next;   /* free slot and 1; 0: the one behind this */
+	uint64_t used; /* incremented each time the entry is used */
+	size_t next;   /* next free index plus 1; 0 means the entry after this one */
 };
 
 struct places {
 	struct places_limits limits;
-	struct queue hashed[1U << HASH_BITS]; /* hosts */
+	struct queue hashed[1U << HASH_BITS]; /* hash table of hosts, by address */
 	struct queue free_hosts;
 	struct {
 		struct queue by_age;
@@ -38,11 +39,12 @@ struct places {
 		size_t n;
 	} of[PLACE_RANKS];
 	size_t taken;
-	/* limits.most of both: each loan may have an address of its own. What was never used was
-	 * never touched, and costs no memory. */
-	size_t first_free; /* slot */
+	/* `slots` and `hosts` each have max_connections entries, because every connection can have
+	 * a different address. Entries are not touched until first used, so they take no resident
+	 * memory. */
+	size_t first_free; /* index of the first free entry in `slots` */
 	struct slot *slots;
-	size_t n_hosts; /* that were used */
+	size_t n_hosts; /* entries of `hosts` used so far */
 	struct places_host *hosts;
 };
 
@@ -129,7 +131,8 @@ static struct places_host *host_get(struct places *p, uint64_t address)
 	return h;
 }
 
-/* One place more or less, of this rank. */
+/* Add `delta` (1 or -1) to the host's connection count for this priority and update its size class.
+ * Releases the host when it has no connections left. */
 static void host_count(struct places *p, struct places_host *h, enum place_rank rank, int more)
 {
 	const unsigned before = size_of(h->of[rank].n);
@@ -218,7 +221,8 @@ static struct place *first_of(const struct queue *places)
 	return front == NULL ? NULL : CONTAINER_OF(front, struct place, at_host);
 }
 
-/* The host that has about as many places of this rank as nobody else. */
+/* Return the host with the most connections of this priority, to within a factor of two, or
+ * NULL. */
 static const struct places_host *greediest(const struct places *p, enum place_rank rank)
 {
 	for (unsigned size = SIZES; size-- > 0;) {
@@ -230,13 +234,15 @@ static const struct places_host *greediest(const struct places *p, enum place_ra
 	return NULL;
 }
 
-/* Whether so many places are much for one address. */
+/* Whether `n` connections are an excessive share for one address. */
 static bool is_hoard(const struct places *p, unsigned n)
 {
 	return n > p->limits.loans / HOARD;
 }
 
-/* Who of this rank makes room for somebody whose host has so many of them. */
+/* Select a connection of this priority to evict, or return NULL. own_count is the number that the
+ * new connection's address already has. Connections that date from cutoff_ms or earlier are past
+ * the grace period. */
 static struct place *who_leaves(const struct places *p, enum place_rank rank, unsigned own,
                                 int64_t aged_ms)
 {
@@ -254,7 +260,8 @@ static struct place *who_leaves(const struct places *p, enum place_rank rank, un
 	return oldest->since_ms <= aged_ms && !is_hoard(p, own) ? oldest : NULL;
 }
 
-/* The oldest one, whatever it does: of a host that hoards places its own. */
+/* Select the oldest evictable connection regardless of priority and grace period. If the new
+ * connection's host, `own`, has an excessive share, consider only its connections. */
 static struct place *last_resort(const struct places *p, const struct places_host *own)
 {
 	const bool its_own = own != NULL && is_hoard(p, own->n);

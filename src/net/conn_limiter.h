@@ -1,18 +1,23 @@
-/* Who gets a place at a port, who is refused, and who is displaced: admission control, pure. No
- * sockets; time is data. net/listener.h asks, tests and simulations do too.
+/* Connection limiter for a listening socket. When a limit is reached, it either selects a
+ * connection to evict or rejects the new one. Performs no I/O; the caller (net/listener.h, a test
+ * or the simulator) supplies the time.
  *
- * A connection that has shown that it has business here (it proved the cookie, registered a name,
- * waits for an answer) keeps its place. Each other one has its place on loan, in one of a few
- * ranks: the first rank in which somebody can go makes room for a newcomer.
+ * A connection that has proven legitimate, for example by authenticating with the cookie or
+ * registering a name, is protected and never evicted. All others are evictable and have a priority.
+ * Rules 1 and 2 are tried for each priority, lowest first:
  *
- *   1. An address that hoards places gives up its oldest one.
- *   2. Otherwise the address with most places does, or whoever has been there for longest, but only
- *      after a time of grace: newcomers do not displace each other, and a flood of them displaces
- *      nobody whose address has fewer.
- *   3. When nobody can go by these rules, the oldest one does all the same; of an address that
- * hoards places, its own. But where an address has a share, and has used it up, it is refused.
+ * 1. If one address holds an excessive share of the slots, evict its oldest connection.
  *
- * Every step takes the same time, however many places there are: a flood is refused cheaply. */
+ * 2. Otherwise evict from the address with the most slots, or the oldest connection, but only after
+ *    a grace period. New connections therefore do not evict each other, and a flood does not evict
+ *    connections from addresses with fewer slots.
+ *
+ * 3. If neither rule finds a victim, evict the oldest connection anyway. A new connection from an
+ *    address with an excessive share evicts that address's oldest one. If the address has reached
+ *    the per-address limit, it is rejected instead.
+ *
+ * Admission takes constant time regardless of the number of slots, so rejecting a flood is
+ * cheap. */
 #ifndef NET_CONN_LIMITER_H
 #define NET_CONN_LIMITER_H
 
@@ -23,71 +28,81 @@
 #include "base/queue.h"
 #include "base/status.h"
 
-/* The same at all ports. */
+/* Connection admission parameters shared by all listeners. */
 enum {
-	PLACES_TURN_MAX = 32, /* taken or refused in a turn: a millisecond of work at most */
-	/* Strangers get a good second for what takes two round trips. */
+	/* connections accepted or rejected per loop iteration; at most 1 ms of work */
+	PLACES_TURN_MAX = 32,
+	/* Eviction grace period, long enough for an unauthenticated peer to complete two round
+	 * trips. */
 	PLACES_GRACE_MS = 1500,
 };
 
-/* Who has to go first comes first. */
+/* Priority of a connection. Lower values are evicted first. */
 enum place_rank {
-	PLACE_IDLE,    /* nobody would miss it */
-	PLACE_SLOW,    /* it takes its time with what others do at once */
-	PLACE_WAITING, /* we wait for it, in the midst of something */
-	PLACE_BUSY,    /* it waits for us */
-	PLACE_KEPT,    /* keeps its place */
+	PLACE_IDLE,    /* no request in progress */
+	PLACE_SLOW,    /* in a step that should be immediate, such as sending headers */
+	PLACE_WAITING, /* waiting for the client in mid-request */
+	PLACE_BUSY,    /* the client is waiting for this server */
+	PLACE_KEPT,    /* never evicted */
 	PLACE_RANKS
 };
 
+/* Connection limits for one listening socket. */
 struct places_limits {
-	unsigned most;        /* places; 65536 at most */
-	unsigned loans;       /* of these, not kept */
-	unsigned per_address; /* of the loans */
-	int64_t grace_ms;     /* see above */
+	unsigned most;        /* at most 65536 */
+	unsigned loans;       /* maximum number of unprotected connections */
+	unsigned per_address; /* maximum number of unprotected connections per address */
+	int64_t grace_ms;     /* younger connections are normally spared from eviction */
 };
 
-/* Embedded in a connection, zeroed when it has none. */
+/* A connection's entry in the connection limiter. Embed it in the connection and zero it before
+ * use. */
 struct place {
-	struct queue by_age;  /* in its rank, oldest first */
-	struct queue at_host; /* the same of one address */
+	struct queue by_age;  /* link in the list for its priority, oldest first */
+	struct queue at_host; /* link in the list for its address and priority */
 	struct places_host *host;
-	uint64_t number;  /* never used again; 0: no place */
-	uint64_t address; /* of IPv4; or the network of IPv6: a host has all of it */
+	uint64_t number;  /* never reused; 0 if not registered */
+	uint64_t address; /* IPv4 address, or IPv6 prefix because one host can own all of it */
 	enum place_rank rank;
-	int64_t since_ms; /* in this rank */
+	int64_t since_ms; /* when the connection entered its current priority */
 };
 
 struct places;
 
-/* ST_NOMEM. close works on NULL; nobody may have a place any more. */
+/* Create a connection limiter with a copy of `limits`. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status places_new(const struct places_limits *limits, struct places **ret);
+
+/* Free the limiter. All connections must have been removed. Accepts NULL. */
 void places_free(struct places *p);
 
-/* May somebody come from this address? If so, *ret_leaves has to leave first; NULL: nobody.
- * scarce: there is no room beyond what is taken, whatever the limits say. */
+/* Return true if a new connection from `address` may be accepted. If *ret_victim is not NULL, the
+ * caller must evict that connection first. Set `exhausted` to treat the limiter as full regardless
+ * of its limits. Does not modify the limiter. */
 bool places_ask(const struct places *p, uint64_t address, int64_t now_ms, bool scarce,
                 struct place **ret_leaves);
-/* Take the place that places_ask() granted; its rank is PLACE_IDLE. */
+/* Register a connection that conn_limiter_admit() has allowed, with priority CONN_PRIORITY_IDLE. */
 void places_enter(struct places *p, struct place *place, uint64_t address, int64_t now_ms);
-/* It does something else now. */
+/* Set the eviction priority of a registered connection. Its age is measured from since_ms. */
 void places_move(struct places *p, struct place *place, enum place_rank rank, int64_t since_ms);
-/* Give it back. No effect on who has none. */
+/* Release a connection's slot. Does nothing if it is not registered. */
 void places_leave(struct places *p, struct place *place);
 
-/* Who has this number; NULL: it is gone. */
+/* Return the connection slot with this ID, or NULL if it has been removed. */
 struct place *places_find(const struct places *p, uint64_t number);
-/* The next one at or behind *at, which is moved on; begin with 0. NULL: there are no more. The one
- * that it returned may leave before the next call. */
+/* Iterate over the registered connections. Start with *cursor set to 0; returns NULL at the end.
+ * The returned slot may be removed before the next call. */
 struct place *places_next(const struct places *p, size_t *at);
-/* Who has been in this rank for longest; NULL: nobody is. */
+/* Return the connection that has had this priority the longest, or NULL if there is none. */
 struct place *places_oldest(const struct places *p, enum place_rank rank);
 
-/* How many places on loan an address has that has about as many as nobody else; 0: there is none.
- */
+/* Find the address with approximately the most evictable connections, store it in *ret_address and
+ * return its connection count. Returns 0 if no connection is evictable. */
 size_t places_busiest(const struct places *p, uint64_t *ret_address);
 
+/* Return the number of registered connections, including protected ones. */
 size_t places_taken(const struct places *p);
+
+/* Return the number of connections that are protected from eviction. */
 size_t places_kept(const struct places *p);
 
 #endif

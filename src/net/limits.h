@@ -1,54 +1,68 @@
-/* Limits and times of the sockets between nodes, each with its reason. */
+/* Size limits and timeouts for peer, EPMD and HTTP client sockets. */
 #ifndef NET_LIMITS_H
 #define NET_LIMITS_H
 
 enum {
-	/* One read of a socket: a few hundred small messages or four fragments. */
+	/* Maximum bytes per socket read: a few hundred small messages, or four fragments. */
 	NET_READ_MAX = 64 * 1024,
-	NET_RTO_MIN_US = 30000,   /* shortest wait for a lost segment: one heartbeat and a bit */
-	NET_RTO_MAX_MS = 1000,    /* longest one: the least that the kernel accepts */
-	NET_DELACK_MAX_US = 5000, /* answers are waited for: no delayed acknowledgements */
-	/* Kernel buffer of unsent bytes: what a heartbeat may have to wait behind. */
+	/* Minimum TCP retransmission timeout, slightly longer than one heartbeat interval. */
+	NET_RTO_MIN_US = 30000,
+	/* Maximum TCP retransmission timeout. This is the lowest value the kernel accepts. */
+	NET_RTO_MAX_MS = 1000,
+	/* Maximum TCP delayed-ACK time, kept short because peers are waiting for replies. */
+	NET_DELACK_MAX_US = 5000,
+	/* Limit on unsent bytes in the kernel, which bounds the data queued ahead of a
+	 * heartbeat. */
 	NET_NOTSENT_LOWAT = 16 * 1024,
-	/* What waits for room in the network looks for it again after this. */
+	/* Interval at which a link blocked on its send window checks it again. */
 	NET_ROOM_MS = 5,
-	/* A queue this long is flushed without waiting for the end of the loop's turn. */
+	/* A send queue of this size is flushed immediately instead of at the end of the loop
+	 * iteration. */
 	NET_FLUSH_BYTES = 256 * 1024,
-	/* Foreign nodes connected or being connected at once: more than strangers can feign. */
+	/* Maximum number of non-member Erlang nodes connected or connecting at once. It exceeds the
+	 * number that unauthenticated peers can occupy. */
 	NET_FOREIGN_MAX = 512,
-	/* A foreign node may be slow with its handshake: OTP's own default is 7 s. */
+	/* Handshake timeout for non-member Erlang nodes. Matches OTP's default of 7 s. */
 	NET_FOREIGN_HANDSHAKE_MS = 7000,
-	/* Two links that became ready this close together came from a simultaneous connect. */
+	/* Two links to one peer that are established within this interval are treated as a
+	 * simultaneous connect. */
 	NET_GLARE_MS = 1000,
-	/* A silent connection is probed this often: firewalls forget it after minutes. */
+	/* TCP keepalive time for liveness connections. Firewalls drop idle connections after a few
+	 * minutes. */
 	NET_LIFE_PROBE_S = 60,
-	/* Our own attempt keeps a rival waiting for no longer than this. */
+	/* How long a pending outbound connection attempt takes precedence over an inbound one from
+	 * the same peer. */
 	NET_ATTEMPT_PATIENCE_MS = 300,
-	/* net_adm:ping/1 to a node that is not connected. */
+	/* Timeout for net_adm:ping/1 to a node that is not yet connected. */
 	NET_PING_MS = 5000,
-	/* One question to an EPMD, for names. */
+	/* Timeout for an EPMD names request, and the maximum number of names read from the
+	 * reply. */
 	NET_NAMES_MS = 3000,
 	NET_NAMES_MAX = 128,
-	/* Stack of a thread that asks the resolver, which puts answers of 64 KiB there. */
+	/* Stack size of a resolver thread in bytes. getaddrinfo() places 64 KiB responses on the
+	 * stack. */
 	NET_RESOLVE_STACK = 512 * 1024,
-	/* Unacknowledged bytes on a foreign link are given up by the kernel after this. */
+	/* TCP_USER_TIMEOUT for links to non-member nodes: the kernel drops the connection if data
+	 * stays unacknowledged for this long. */
 	NET_USER_TIMEOUT_MS = 60 * 1000,
-	/* Clients of HTTP: a silent one is asked after so long whether it is there, and again; one
-	 * of whom nothing is heard for the third time is lost, which one lost packet does not
-	 * prove. */
+	/* TCP keepalive for HTTP clients: idle time before the first probe, interval between
+	 * probes, and time until the connection is dropped. A single lost packet does not drop the
+	 * connection. */
 	NET_CLIENT_ASKED_S = 30,
 	NET_CLIENT_ASKED_AGAIN_S = 10,
 	NET_CLIENT_LOST_MS = 50 * 1000,
-	/* Registering with EPMD: one attempt, a retry, a retry when the name is taken, and when
-	 * to tell that nobody answers. */
+	/* EPMD registration: timeout per attempt, retry delay, and retry delay if the node name is
+	 * already in use. */
 	EPMD_ATTEMPT_MS = 1000,
 	EPMD_RETRY_MS = 100,
 	EPMD_TAKEN_RETRY_MS = 1000,
-	EPMD_UNANSWERED_TOLD = 3, /* attempts without an answer: no restart takes so long */
-	/* Connections to an EPMD that we serve, and how long one may stay silent. */
+	/* Number of unanswered registration attempts before the failure is reported. An EPMD
+	 * restart takes less time than this. */
+	EPMD_UNANSWERED_TOLD = 3,
+	/* Connection limit and idle timeout of the embedded EPMD server. */
 	EPMD_CONNS_MAX = 256,
 	EPMD_IDLE_MS = 5000,
-	/* Calls of ours that wait for an answer. */
+	/* Maximum number of outbound RPCs awaiting a reply. */
 	NET_CALLS_MAX = 1024,
 };
 

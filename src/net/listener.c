@@ -10,17 +10,17 @@
 #include <unistd.h>
 #include <uv.h>
 
-enum { HANDLES = 2, SWEEPS = 4 /* in the time of patience */ };
+enum { HANDLES = 2, SWEEPS = 4 /* idle checks per idle timeout */ };
 
 struct listener {
 	uv_poll_t poll;
-	uv_timer_t timer; /* ends a pause, or looks for those who are idle for too long */
+	uv_timer_t timer; /* resumes accepting, or evicts idle connections */
 	int fd;
-	int ceiling; /* connections have lower descriptors */
+	int ceiling; /* first reserved file descriptor number */
 	struct places *places;
 	struct listener_ops ops;
 	bool paused;
-	unsigned handles; /* that are not closed */
+	unsigned handles; /* libuv handles not yet closed */
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
 };
@@ -45,8 +45,8 @@ unsigned listener_descriptors(void)
 	return limit_now();
 }
 
-/* The system gives the lowest number that is free: whoever gets one from here on is one too many.
- */
+/* Return the first reserved file descriptor number. The kernel allocates the lowest free
+ * descriptor, so a connection with this number or higher is using the reserve. */
 static int ceiling_now(void)
 {
 	const unsigned limit = limit_now();
@@ -77,7 +77,7 @@ static int64_t now_of(const struct listener *l)
 	return l->ops.now_ms != NULL ? l->ops.now_ms(l->ops.arg) : (int64_t)uv_now(l->poll.loop);
 }
 
-/* Give a connection to the owner, or refuse it. */
+/* Pass an accepted connection to on_accept, evicting another one if necessary, or reject it. */
 static void receive(struct listener *l, int fd, const struct sockaddr *told)
 {
 	const union address from = address_from(told);
@@ -95,7 +95,8 @@ static void receive(struct listener *l, int fd, const struct sockaddr *told)
 		close(fd);
 }
 
-/* Errors of the one connection that would have been next: accept(2) has the list. */
+/* Return true if an accept(2) error affects only the pending connection, so that accepting can
+ * continue. */
 static bool is_its_own(int error)
 {
 	return error != EMFILE && error != ENFILE && error != ENOBUFS && error != ENOMEM &&
@@ -128,7 +129,7 @@ static void on_timer(uv_timer_t *timer)
 	set_timer(l);
 }
 
-/* It runs while there is something to wait for. */
+/* Start the timer if accepting is paused or an idle connection can time out. */
 static void set_timer(struct listener *l)
 {
 	if (l->paused)
@@ -163,8 +164,8 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 	set_timer(l);
 }
 
-/* Above all connections: libuv's table of descriptors grows now to what it will ever need. It could
- * not refuse later: it ends the process. */
+/* Duplicate fd to a number above all connections. This makes libuv grow its descriptor table to
+ * full size now, because it would abort if that allocation failed later. */
 static int lift(int fd, int ceiling)
 {
 	return fcntl(fd, F_DUPFD_CLOEXEC, ceiling);
@@ -183,7 +184,7 @@ enum status listener_open(struct uv_loop_s *loop, int fd, struct places *places,
 	l->fd = lift(fd, l->ceiling);
 	if (l->fd < 0 || uv_poll_init(loop, &l->poll, l->fd) != 0)
 		goto err_listener;
-	/* These do not fail with such arguments. */
+	/* These calls cannot fail with valid arguments. */
 	(void)uv_timer_init(loop, &l->timer);
 	l->poll.data = l;
 	l->timer.data = l;

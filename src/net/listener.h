@@ -1,12 +1,11 @@
-/* One listening socket on a loop: all servers of the process accept through this.
+/* Accept loop for a listening socket, used by every server in the process.
  *
- * Who gets a place is decided by net/conn_limiter.h, before anything is allocated for him. A turn
- * of the loop accepts a bounded number, so that a flood of connections delays nobody else on the
- * loop. What cannot be taken for want of descriptors or memory costs that connection, or a short
- * pause, never the port: the next ones wait in the kernel.
+ * The connection limiter (net/conn_limiter.h) admits or rejects each connection before any memory
+ * is allocated for it. Accepts per loop iteration are bounded, so a connection flood does not delay
+ * other work. Running out of file descriptors or memory drops one connection or briefly pauses
+ * accepting; the socket stays open and new connections wait in the kernel backlog.
  *
- * Connections leave the last LISTENER_RESERVE descriptors of the process to the disk and to what
- * this node itself connects to. */
+ * The last LISTENER_RESERVED_FDS descriptors are reserved for disk I/O and outbound connections. */
 #ifndef NET_LISTENER_H
 #define NET_LISTENER_H
 
@@ -22,54 +21,67 @@ struct uv_tcp_s;
 struct listener;
 
 enum {
-	LISTENER_BACKLOG = 4096, /* all clients of a dead node come at once; somaxconn limits it */
-	LISTENER_PAUSE_MS = 50,  /* after a want of descriptors or memory */
-	/* Descriptors: what a node needs for its disk and its peers, what it cannot do without,
-	 * what its clients may find too few, and how many it makes use of. */
+	/* listen() backlog, capped by somaxconn. It is large because all clients of a failed node
+	 * reconnect at once. */
+	LISTENER_BACKLOG = 4096,
+	/* How long accepting pauses after running out of file descriptors or memory. */
+	LISTENER_PAUSE_MS = 50,
+	/* File descriptor counts: the reserve for disk I/O and peers, the minimum needed to start,
+	 * the limit below which startup warns, and the maximum that is used. */
 	LISTENER_RESERVE = 96,
 	LISTENER_DESCRIPTORS_MIN = 128,
 	LISTENER_DESCRIPTORS_FEW = 1024,
 	LISTENER_DESCRIPTORS_MAX = 65536,
-	/* Parts of them: strangers at one port; clients of HTTP; all programs that know the cookie.
-	 * With two ports for strangers these are all. More than so many the others never use. */
+	/* Shares of the available file descriptors, as divisors: 1/8 for unauthenticated
+	 * connections on each of two ports, 1/4 for HTTP clients, and 1/2 for clients authenticated
+	 * by cookie. Non-HTTP connections never use more than LISTENER_NON_HTTP_FDS_MAX. */
 	LISTENER_STRANGERS = 8,
 	LISTENER_HTTP = 4,
 	LISTENER_OTHERS_MAX = 5120,
 	LISTENER_CLIENTS = 2,
 };
 
+/* Callbacks and idle timeout of a listener. The callbacks run on the listener's event loop. */
 struct listener_ops {
 	void *arg;
-	/* Somebody came, and may call places_enter(). Takes the socket; fails: it is closed. */
+	/* Called for each admitted connection; may call places_enter(). Takes ownership of fd on
+	 * ST_OK. Otherwise the listener closes fd. */
 	enum status (*came)(void *arg, int fd, const union address *from);
-	/* Close this one now: it gives its place back within the call. */
+	/* Close the connection that holds slot. The callback must release the slot before it
+	 * returns. */
 	void (*leave)(void *arg, struct place *place);
-	/* Somebody was refused. May be NULL. */
+	/* Called after a connection was rejected and closed. May be NULL. */
 	void (*refused)(void *arg, const union address *from);
-	/* Who is PLACE_IDLE for longer has to leave; 0: nobody. */
+	/* Connections that stay in PLACE_IDLE for this long are evicted. 0 disables the timeout. */
 	int64_t patience_ms;
-	/* The clock of the places; NULL: the loop's. */
+	/* Return the current time for the connection limiter, in milliseconds. If NULL, the event
+	 * loop's clock is used. */
 	int64_t (*now_ms)(void *arg);
 };
 
-/* Accept on a socket that listens. Copies ops, borrows places until it is closed. Takes fd on
- * success. ST_NOMEM, ST_IO. */
+/* Start accepting connections on the listening socket fd. Copies ops, borrows limiter until the
+ * listener is closed, and takes ownership of fd on success. Returns ST_OK, ST_NOMEM or ST_IO. */
 CHECKED enum status listener_open(struct uv_loop_s *loop, int fd, struct places *places,
                                   const struct listener_ops *ops, struct listener **ret);
-/* A second descriptor of the socket, for a listener on another loop; -1: there is none. */
+/* Duplicate the listening socket for use by a listener on another event loop. Returns a descriptor
+ * that the caller owns, or -1 on error. */
 int listener_share(const struct listener *l);
-/* Accept no more and free it; closed_cb comes from the loop. */
+/* Stop accepting, close the socket and free the listener asynchronously. closed_cb must not be NULL
+ * and is called later from the event loop. */
 void listener_close(struct listener *l, void (*closed_cb)(void *arg), void *arg);
 
-/* A handle for a socket that came. It takes the socket; nothing of it can fail. */
+/* Initialize the libuv TCP handle *ret for the accepted socket fd. The handle takes ownership of
+ * fd. Cannot fail. */
 void listener_adopt(struct uv_loop_s *loop, int fd, struct uv_tcp_s *ret);
 
-/* So many of these places a port may have, when it gets this part of the descriptors (half of them
- * is 2). All ports together must not get all. */
+/* Return the connection limit for a port: requested, capped at 1/divisor of the unreserved file
+ * descriptors. The shares of all ports together must not exhaust the descriptors. */
 unsigned listener_places(unsigned wanted, unsigned part);
-/* The same for HTTP, which also gets what the others never use. */
+/* Return the connection limit for the HTTP port: requested, capped at the larger of HTTP's share of
+ * the file descriptors and the number that other ports can never use. */
 unsigned listener_places_http(unsigned wanted);
-/* Raise the limit of descriptors as far as this process may. Returns how many there are. */
+/* Raise the soft RLIMIT_NOFILE to the hard limit. Returns the resulting limit, capped at
+ * LISTENER_FDS_MAX. */
 unsigned listener_descriptors(void);
 
 #endif

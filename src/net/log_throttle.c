@@ -1,6 +1,6 @@
 #include "net/log_throttle.h"
 
-/* FNV-1a */
+/* Add text and a terminator byte to a running FNV-1a hash. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
 	for (; *text != '\0'; text++)

@@ -1,7 +1,9 @@
-/* Which refusals are told, so that strangers cannot fill a log: pure, time is data.
+/* Rate limiter for log messages about rejected connections, so that unauthenticated peers cannot
+ * flood the log. Performs no I/O; the caller supplies the time.
  *
- * The same one is told once in a while, an address gets a few of all, and all together get
- * REFUSALS_KEPT. What was left out for that is counted, and told with the next one. */
+ * Within one window, duplicates are dropped, and a per-address and an overall limit apply. Messages
+ * suppressed by these limits are counted, and the count is reported with the next logged
+ * message. */
 #ifndef NET_LOG_THROTTLE_H
 #define NET_LOG_THROTTLE_H
 
@@ -10,23 +12,26 @@
 #include <stdint.h>
 
 enum {
-	REFUSALS_MS = 10 * 1000, /* the while */
+	REFUSALS_MS = 10 * 1000, /* length of the sliding window */
 	REFUSALS_KEPT = 16,
 	REFUSALS_PER_ADDRESS = 4,
 };
 
-/* Zeroed when it begins. */
+/* State for rate-limiting log messages about rejected connections: a ring of recently logged
+ * messages. Zero-initialize before use. */
 struct refusals {
 	struct refusal {
-		uint64_t hash;    /* of name, address and reason */
-		uint64_t address; /* its hash */
-		int64_t until_ms; /* counts until then */
+		uint64_t hash;    /* hash of peer name, address and reason */
+		uint64_t address;
+		int64_t until_ms; /* when the entry leaves the window */
 	} kept[REFUSALS_KEPT];
 	size_t next;
-	uint64_t left_out; /* since the last one that was told */
+	uint64_t left_out; /* messages suppressed since the last logged one */
 };
 
-/* Is this one to be told? *ret_left_out: with so many others that were not. */
+/* Return true if the rejection of peer `name` at `address` should be logged, or false if it is a
+ * recent duplicate or exceeds the rate limit. On true, *ret_suppressed is the number of messages
+ * dropped by the rate limit since the last logged one. */
 bool refusals_tell(struct refusals *r, int64_t now_ms, const char *name, const char *address,
                    const char *why, uint64_t *ret_left_out);
 

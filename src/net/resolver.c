@@ -1,10 +1,9 @@
-/* Names to addresses; see resolver.h.
+/* Asynchronous host name resolution; see resolver.h.
  *
- * Each question has a thread of its own, because getaddrinfo() cannot be interrupted and takes
- * half a minute when no name server answers. On libuv's pool it would hold up what else is done
- * there, such as writes of the log, and the end of the loop, so a node that is told to stop while
- * its resolver is cut off. The question has two owners, the loop and the thread; the last one to
- * let go frees it, and the thread wakes the loop only while the loop still asks. */
+ * Each lookup has its own thread, because getaddrinfo() cannot be interrupted and blocks for half a
+ * minute if no name server responds. On libuv's thread pool it would delay other work, such as Raft
+ * log writes, and node shutdown. The loop and the thread each hold a reference to the lookup, and
+ * the last one released frees it. The thread wakes the loop only if the lookup is still pending. */
 #include "net/resolver.h"
 
 #include <netdb.h>
@@ -17,14 +16,14 @@
 #include "net/limits.h"
 
 struct net_resolve {
-	uv_async_t done;           /* wakes the loop; its memory is the loop's until it is closed */
-	net_resolve_cb cb;         /* the loop's */
-	void *arg;                 /* of cb */
-	pthread_mutex_t lock;      /* over what follows */
-	unsigned owners;           /* who has not let go yet */
-	bool wanted;               /* done may be sent */
-	struct address_list found; /* the answer; empty: none */
-	char host[];               /* the name */
+	uv_async_t done;           /* wakes the loop; must stay allocated until closed */
+	net_resolve_cb cb;         /* loop thread only */
+	void *arg;                 /* passed to cb */
+	pthread_mutex_t lock;      /* protects the fields below */
+	unsigned owners;
+	bool wanted;               /* the thread may still signal `done` */
+	struct address_list found; /* result, empty on failure */
+	char host[];               /* host name to resolve */
 };
 
 static void let_go(struct net_resolve *r)

@@ -1,4 +1,5 @@
-/* Names to addresses of both kinds, afresh at each call: they may change. */
+/* Asynchronous resolution of host names to IPv4 and IPv6 addresses. Results are not cached, because
+ * addresses can change. */
 #ifndef NET_RESOLVER_H
 #define NET_RESOLVER_H
 
@@ -8,13 +9,17 @@ struct address_list;
 struct uv_loop_s;
 struct net_resolve;
 
-/* found has at least one, or is NULL. */
+/* Called on the loop thread with the result of a host name lookup. addresses is non-empty and valid
+ * only during the call, or NULL if the lookup failed. */
 typedef void (*net_resolve_cb)(void *arg, const struct address_list *found);
 
-/* Ask the resolver. cb comes later, unless cancelled. */
+/* Start resolving host on a background thread. cb is called later from the event loop, unless the
+ * lookup is canceled. The handle in *ret is valid until then and is freed automatically. Returns
+ * ST_OK, ST_NOMEM or ST_IO. */
 CHECKED enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
                                       void *arg, struct net_resolve **ret);
-/* The answer is no longer wanted; cb will not be called, and nothing waits for the resolver. */
+/* Cancel a pending lookup and release its handle. The callback will not be called. Does not wait
+ * for the resolver thread. */
 void net_resolve_cancel(struct net_resolve *r);
 
 #endif

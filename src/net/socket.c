@@ -1,4 +1,4 @@
-/* Sockets and their options; see socket.h. */
+/* Socket creation and TCP options; see socket.h. */
 #include "net/socket.h"
 
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include "net/limits.h"
 #include "net/listener.h"
 
-/* Options of Linux 6.15 and 6.16 that the headers of older systems do not name (tcp(7)). */
+/* TCP options added in Linux 6.15 and 6.16, missing from older system headers (tcp(7)). */
 #ifndef TCP_RTO_MAX_MS
 #define TCP_RTO_MAX_MS 44
 #endif
@@ -26,7 +26,7 @@
 
 static void set_int(int fd, int level, int option, int value)
 {
-	/* A kernel without the option makes the link less prompt, not wrong. */
+	/* Ignore errors: an unsupported option affects latency, not correctness. */
 	(void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
@@ -39,7 +39,7 @@ static enum status listen_on(const union address *address, int *ret_fd)
 		return errno == EAFNOSUPPORT ? ST_UNSUPPORTED : ST_IO;
 	set_int(fd, SOL_SOCKET, SO_REUSEADDR, 1);
 	if (address->any.sa_family == AF_INET6)
-		set_int(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0); /* whatever the system's default */
+		set_int(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0); /* force dual-stack */
 	if (bind(fd, &address->any, address_len(address)) == 0 &&
 	    listen(fd, LISTENER_BACKLOG) == 0) {
 		*ret_fd = fd;
@@ -82,10 +82,11 @@ void net_socket_tune(int fd, unsigned user_timeout_ms)
 	set_int(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 	set_int(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, NET_NOTSENT_LOWAT);
 	set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (int)user_timeout_ms);
-	/* Heartbeats are a thin stream: without this each loss doubles the wait for the next. */
+	/* Heartbeats form a thin stream. Without this option, each loss doubles the retransmission
+	 * timeout. */
 	set_int(fd, IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, 1);
-	/* A lost segment is repeated after tens of milliseconds, not after the usual 200: several
-	 * repetitions fit into the shortest election timeout. */
+	/* Retransmit after tens of milliseconds instead of the default 200 ms, so that several
+	 * retransmissions fit in the minimum election timeout. */
 	set_int(fd, IPPROTO_TCP, TCP_RTO_MIN_US, NET_RTO_MIN_US);
 	set_int(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, NET_RTO_MAX_MS);
 	set_int(fd, IPPROTO_TCP, TCP_DELACK_MAX_US, NET_DELACK_MAX_US);
@@ -101,8 +102,8 @@ void net_socket_tune_clients(int fd)
 	set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, NET_CLIENT_LOST_MS);
 }
 
-/* The kernel's word: it got a FIN, and nothing since; or a reset behind a FIN, because we wrote to
- * who was gone. That is EPIPE, and a reset alone is ECONNRESET (tcp_reset() in Linux). */
+/* CLOSE_WAIT means that a FIN was received. If a later write triggered a reset, the pending error
+ * is EPIPE, whereas a reset without a FIN gives ECONNRESET (see tcp_reset() in Linux). */
 bool net_socket_ended(int fd)
 {
 	struct tcp_info info = {0};
@@ -144,7 +145,7 @@ void net_socket_random(void *ret, size_t len)
 		ssize_t n = getrandom(at, len, 0);
 
 		if (n < 0 && errno != EINTR)
-			abort(); /* no randomness: no challenge would be a secret */
+			abort(); /* handshake challenges would be predictable */
 		if (n > 0) {
 			at += n;
 			len -= (size_t)n;

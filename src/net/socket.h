@@ -1,5 +1,5 @@
-/* Plain sockets for libuv: those whose errors are wanted before a handle exists, and the
- * options that keep a link prompt. */
+/* Socket helpers that complement libuv: creating sockets so that errors surface before a handle
+ * exists, and setting low-latency TCP options. */
 #ifndef NET_SOCKET_H
 #define NET_SOCKET_H
 
@@ -11,27 +11,36 @@
 union address;
 struct link_path;
 
-/* A listening TCP socket on an address of this host, IPv4 or IPv6; "": on all of both, or of IPv4
- * where there is no IPv6. ST_EXISTS: the port is in use; ST_INVALID: it is no address of this host;
- * ST_REFUSED: permission denied; ST_IO: anything else. */
+/* Create a non-blocking TCP socket listening on a local IPv4 or IPv6 address. An empty address
+ * means all interfaces, dual-stack if IPv6 is available. The caller owns *ret_fd.
+ *
+ * Returns ST_EXISTS if the port is in use, ST_INVALID if the address is not local, ST_REFUSED if
+ * permission is denied, ST_UNSUPPORTED if the address family is unavailable, or ST_IO for other
+ * errors. */
 CHECKED enum status net_socket_listen(const char *address, uint16_t port, int *ret_fd);
 /* Return a static description of a failure of net_socket_listen(). */
 const char *net_socket_listen_error(enum status st);
-/* No delay, little in the kernel, no exponential retries. user_timeout_ms: see tcp(7). */
+/* Tune a peer socket for low latency: disable Nagle's algorithm, limit unsent data in the kernel,
+ * and retransmit quickly without exponential backoff. user_timeout_ms sets TCP_USER_TIMEOUT
+ * (tcp(7)). Unsupported options are ignored. */
 void net_socket_tune(int fd, unsigned user_timeout_ms);
-/* For clients who stay for hours, set on the socket that accepts them: no delay, and who is lost
- * without a word is found within a minute. */
+/* Tune a listening socket for long-lived client connections, which inherit its options. Disables
+ * Nagle's algorithm and enables keepalive probes that detect an unreachable client within a
+ * minute. */
 void net_socket_tune_clients(int fd);
-/* Round trips and unacknowledged bytes; zeros where the system does not tell. */
+/* Get the round-trip time and unacknowledged byte count of a TCP connection. Values that the kernel
+ * does not report are zero. */
 void net_socket_path(int fd, struct link_path *ret);
-/* The ends of a connection. False: it has none any more. */
+/* Get the local and remote addresses of a socket. Returns false if it is no longer connected. */
 bool net_socket_ends(int fd, union address *ret_own, union address *ret_other);
-/* The other side ended this connection in good order, whatever became of it since. A read that says
- * "end of file" is no proof: it says so too after a reset that a write has noticed. */
+/* Return true if the peer closed the connection gracefully (FIN), even if a reset followed. EOF
+ * from read() does not prove this, because it also occurs after a write has consumed the error from
+ * a reset. */
 bool net_socket_ended(int fd);
-/* libuv writes without MSG_NOSIGNAL: a peer that hangs up must not end this process. */
+/* Ignore SIGPIPE process-wide. libuv writes without MSG_NOSIGNAL, so a disconnecting peer would
+ * otherwise kill the process. */
 void net_socket_no_sigpipe(void);
-/* Bytes from the operating system's random source. */
+/* Fill ret with len cryptographically secure random bytes from getrandom(2). Aborts on failure. */
 void net_socket_random(void *ret, size_t len);
 
 #endif

@@ -34,7 +34,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 		e->ops.over(e->ops.arg);
 }
 
-/* Who does not take it ends the connection, which is read. */
+/* Ignore write errors: on_read() detects the closed connection. */
 static void on_written(uv_write_t *write, int status)
 {
 	(void)write;
@@ -63,7 +63,7 @@ enum status errand_begin(struct uv_loop_s *loop, const union address *to, const 
 		return ST_NOMEM;
 	e->ops = *ops;
 	e->bytes = bytes;
-	(void)uv_tcp_init(loop, &e->tcp); /* opens nothing yet */
+	(void)uv_tcp_init(loop, &e->tcp); /* does not create a socket yet */
 	(void)uv_tcp_nodelay(&e->tcp, 1);
 	e->tcp.data = e;
 	e->connect.data = e;
@@ -77,7 +77,7 @@ enum status errand_begin(struct uv_loop_s *loop, const union address *to, const 
 
 void errand_pause(struct errand *e, bool pause)
 {
-	/* Neither fails on a stream that was read before. */
+	/* Neither call can fail on a stream that has already been read from. */
 	if (pause)
 		(void)uv_read_stop((uv_stream_t *)&e->tcp);
 	else

@@ -1,7 +1,8 @@
-/* The client channel's requests: commands and reads of programs that keep sessions here.
+/* Handles write and read requests on the client channel, which applications use to store sessions
+ * in the cluster.
  *
- * Runs on the loop's thread, allocates one small block a request, and copies a command once,
- * into the request that waits for its commit. */
+ * Runs on the node's loop thread. Each request allocates one small block, and a command is copied
+ * once, into the request that waits for its commit. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +13,7 @@
 #include "store/limits.h"
 #include "store/store.h"
 
-/* A request under way. */
+/* An in-flight client channel request. */
 struct asked {
 	struct node *node;
 	uint64_t client;
@@ -21,12 +22,12 @@ struct asked {
 	enum metric_operation operation;
 	struct state_call write;
 	struct state_look read;
-	struct session_id id; /* read */
+	struct session_id id; /* session to read from */
 	enum client_outcome found;
-	const uint8_t *value; /* the store's */
+	const uint8_t *value; /* borrowed from the store */
 	size_t value_len;
 	uint16_t key_len;
-	uint8_t key[]; /* read */
+	uint8_t key[]; /* key to read */
 };
 
 static enum client_outcome outcome_of(enum status st, bool read)
@@ -47,7 +48,7 @@ static enum client_outcome outcome_of(enum status st, bool read)
 	}
 }
 
-/* What a command does; not trusted yet. */
+/* Return the metrics category of an encoded command that has not been validated yet. */
 static enum metric_operation operation_of(const uint8_t *bytes)
 {
 	static const enum metric_operation operations[COMMAND_TYPES] = {

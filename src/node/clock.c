@@ -1,4 +1,4 @@
-/* The real clocks and the real randomness. */
+/* System clocks and random numbers for a running node. */
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -11,7 +11,8 @@ int64_t node_now_us(void *arg)
 	struct timespec now;
 
 	(void)arg;
-	/* Counts suspend, unlike CLOCK_MONOTONIC: a lease must be over after waking up. */
+	/* Unlike CLOCK_MONOTONIC, this clock advances during suspend, so leases have expired on
+	 * resume. */
 	if (clock_gettime(CLOCK_BOOTTIME, &now) != 0)
 		abort();
 	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;

@@ -2,7 +2,8 @@
 
 #include "node/node_internal.h"
 
-/* A second. Looks are counted, not time: a process that was paused has seen nothing wait. */
+/* Number of checks in one second. Counting checks instead of elapsed time avoids reporting a
+ * process pause as a commit stall. */
 enum { LOOKS = 1000000 / PEER_STATES_LOOK_US };
 
 static void record(struct node *n, bool wait)
@@ -21,7 +22,8 @@ void commit_watch_look(struct node *n, int64_t now_us)
 {
 	struct commit_watch *w = &n->commits;
 	const struct raft_view *raft = &n->seen.raft;
-	/* A leader without space neither stores nor records: then its followers tell. */
+	/* A leader with a full disk cannot write to its flight recorder, so its followers record
+	 * the stall. */
 	const bool knows = n->seen.cluster.side == SIDE_MAJORITY &&
 	                   (raft->role == ROLE_LEADER || n->seen.cluster.unstored > 0);
 

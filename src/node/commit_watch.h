@@ -1,18 +1,20 @@
-/* Whether writes wait, for the flight recorder: a node may serve, and too few disks store. */
+/* Detects a stalled commit index and reports it to the flight recorder. Writes can stall on a
+ * serving node if too few members are persisting log entries. */
 #ifndef NODE_COMMIT_WATCH_H
 #define NODE_COMMIT_WATCH_H
 
 #include <stdint.h>
 
 struct commit_watch {
-	uint64_t commit;  /* at the last look */
-	unsigned looks;   /* in a row at which it stood still, with entries behind it */
-	int64_t since_us; /* the first of these */
+	uint64_t commit;  /* commit index at the last check */
+	unsigned looks;   /* consecutive checks with pending entries and no progress */
+	int64_t since_us; /* time of the first stalled check */
 };
 
 struct node;
 
-/* After each of the node's regular looks at its cluster. */
+/* Record a flight recorder event when the commit index has been stalled for one second, and another
+ * when the stall ends. Call after each periodic refresh of the node's cluster status. */
 void commit_watch_look(struct node *n, int64_t now_us);
 
 #endif

@@ -1,6 +1,6 @@
-/* Whether the data directory is still there: files that were deleted under a running node go on to
- * be written, and are gone when it stops. And whether its disk answers: a server of files that is
- * gone, or a device that is stuck, reports no error. Whoever writes waits, perhaps for ever. */
+/* Detects two storage failures that produce no I/O error. Files deleted while the node is running
+ * still accept writes, but are lost when it stops. An unreachable file server or a hung device
+ * blocks writes, possibly forever. */
 #include "node/data_watch.h"
 
 #include <errno.h>
@@ -13,13 +13,14 @@
 #include "node/node_internal.h"
 
 enum {
-	TOUCH_US = 5000000, /* where nothing is written it is tried this often */
-	TURN_US = 200000,   /* of a longer turn nobody knows whether the process ran */
-	HOLD_US = 1000000,  /* longer than any sound disk: from now on nobody waits for it */
-	HANGS_US = 3000000, /* no hiccup any more */
+	TOUCH_US = 5000000, /* interval between test writes on an idle disk */
+	TURN_US = 200000,   /* a longer gap may mean that the process was paused */
+	HOLD_US = 1000000,  /* beyond healthy latency: stop waiting for the disk */
+	HANGS_US = 3000000, /* no longer transient: raise the alarm */
 };
 
-/* A write that reaches the disk and changes nothing. What it returns does not matter. */
+/* Force a harmless disk write by updating the directory's timestamps. Errors are ignored, because
+ * only completion matters. */
 static void touch(const char *dir)
 {
 	const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -31,7 +32,8 @@ static void touch(const char *dir)
 	(void)close(fd);
 }
 
-/* On a worker: a file system may hang. Only what is certainly missing counts. */
+/* Probe the data directory. Runs on a worker thread because the file system may hang. Only ENOENT
+ * and ENOTDIR count as missing. */
 static void look(void *arg)
 {
 	struct node *n = arg;
@@ -52,7 +54,7 @@ static void looked(void *arg)
 
 	n->data.looking = false;
 	n->data.looks += n->data.touches;
-	/* Who stops may be about to set its data aside itself. */
+	/* A node that is stopping may be about to move its own data aside. */
 	if (n->stopping_now || n->data.missing == n->data.gone)
 		return;
 	n->data.gone = n->data.missing;
@@ -103,7 +105,8 @@ static void tell_hangs(struct node *n, bool hangs)
 	node_on_core_event(n, &ev);
 }
 
-/* Time counts only while the loop turns: a process that did not run has not heard the disk. */
+/* Stall time accumulates only while the loop runs, because a paused process cannot observe I/O
+ * completions. */
 void data_watch_turn(struct node *n, int64_t now_us)
 {
 	struct data_watch *w = &n->data;
@@ -112,7 +115,7 @@ void data_watch_turn(struct node *n, int64_t now_us)
 	const uint64_t answers = storage_writes(n->storage, &busy) + w->looks;
 
 	w->turned_us = now_us;
-	/* What has no space waits for that, and the disk answers. */
+	/* A write that is waiting for free space does not indicate an unresponsive disk. */
 	busy = busy && !core_view(n->core)->disk_short;
 	if (answers != w->answers || (!busy && !w->looking))
 		w->waited_us = 0;

@@ -1,4 +1,4 @@
-/* Alarms when the data directory vanishes under the running node, and when its disk hangs. */
+/* Raises alarms if the data directory of a running node disappears or its disk stops responding. */
 #ifndef NODE_DATA_WATCH_H
 #define NODE_DATA_WATCH_H
 
@@ -7,23 +7,26 @@
 
 struct node;
 
+/* State of the periodic probes that detect a missing data directory or an unresponsive disk. */
 struct data_watch {
-	bool looking;      /* a worker is on it */
-	bool touches;      /* ... and writes, too */
-	bool missing;      /* what it saw; written by it while looking is set */
-	bool gone;         /* as last told */
-	bool hangs;        /* as last told */
-	uint64_t looks;    /* that wrote, and have ended */
-	uint64_t answers;  /* of the disk, when it was last seen to wait */
-	int64_t waited_us; /* turned by the loop since then; 0: nothing waits */
-	int64_t turned_us; /* the last turn */
-	int64_t asked_us;  /* when it was last seen to answer, or asked to */
-	uint64_t written;  /* writes of the log then */
+	bool looking;      /* a probe is running on a worker thread */
+	bool touches;      /* the probe includes a test write */
+	bool missing;      /* probe result; owned by the worker while probing */
+	bool gone;         /* the missing-directory alarm is active */
+	bool hangs;        /* the unresponsive-disk alarm is active */
+	uint64_t looks;    /* completed test writes */
+	uint64_t answers;  /* log and test writes as of the last tick */
+	int64_t waited_us; /* time I/O has been pending without progress */
+	int64_t turned_us; /* time of the last tick */
+	int64_t asked_us;  /* time of the last observed log write or test write */
+	uint64_t written;  /* completed log writes as of the last probe */
 };
 
-/* Once a second. */
+/* Check on a worker thread that the data directory still exists, and issue a test write if the disk
+ * has been idle. Call once per second. */
 void data_watch_look(struct node *n);
-/* In each turn of the loop: does the disk answer? */
+/* Track how long disk I/O has been pending without progress, and raise or clear the
+ * unresponsive-disk alarm. Call in every event loop iteration. */
 void data_watch_turn(struct node *n, int64_t now_us);
 
 #endif

@@ -1,5 +1,5 @@
-/* The endpoints to the API registry that this module opens: the control socket (bin/erlmcp,
- * erlmcp-admin) and calls of other Erlang nodes. */
+/* Entry points to the API registry: control socket commands (from bin/erlmcp and erlmcp-admin) and
+ * RPCs from other Erlang nodes. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,21 +15,22 @@
 #include "replica/core_consistency.h"
 
 enum {
-	ANSWER_MAX = 64 << 20, /* as API_MEMORY_MAX: a printed term is of its term's size */
-	REMEDY_MAX = 64        /* what is added to an order's refusal */
+	/* Same as API_MEMORY_MAX, because a printed term is about as large as the term itself. */
+	ANSWER_MAX = 64 << 20,
+	REMEDY_MAX = 64        /* space for the hint appended to an error message */
 };
 
 enum { RPC_PARTS = 3 };
 
-/* What an operator typed of the text that is evaluated for `rpc`. */
+/* Location of one `rpc` command argument within the Erlang expression generated from it. */
 struct part {
-	unsigned begin; /* its first line there; 0: it was not given */
-	unsigned lines; /* how many it has */
+	unsigned begin; /* 1-based; 0 if the argument was omitted */
+	unsigned lines;
 };
 
 struct answer {
 	struct node *node;
-	uint64_t id; /* of the control request or of the net call */
+	uint64_t id; /* ID of the control request or Erlang RPC */
 	struct part parts[RPC_PARTS];
 };
 
@@ -50,7 +51,8 @@ static struct answer *answer_new(struct node *n, uint64_t id)
 /* Exit codes of `erlmcp eval`, documented by `erlmcp help exit-codes`. */
 enum { EVAL_EXIT_OK = 0, EVAL_EXIT_FAILED = 1 };
 
-/* Places are told in the words of what was typed, not of what was made of it. */
+/* Append an evaluation result to b. For `rpc`, error positions refer to the argument the operator
+ * typed, not to the generated expression. */
 static void print_result(const struct answer *a, const struct eval_result *result, struct buf *b)
 {
 	static const char *const names[RPC_PARTS] = {"MODULE", "FUNCTION", "ARGS"};
@@ -118,7 +120,8 @@ static void on_eval(struct node *n, uint64_t id, const char *const *args, size_t
 		reply(n, id, EVAL_EXIT_FAILED, "", "eval takes one expression\n");
 }
 
-/* Each part begins a line, so that its columns are those that were typed. */
+/* Append one `rpc` argument and record its location. Each argument starts on a new line so that
+ * error columns match the operator's input. */
 static void put_part(struct buf *text, unsigned *line, const char *typed, struct part *ret)
 {
 	ret->begin = *line;
@@ -129,7 +132,7 @@ static void put_part(struct buf *text, unsigned *line, const char *typed, struct
 	buf_printf(text, "%s\n", typed);
 }
 
-/* M F [ARGS]: ARGS is an Erlang list. */
+/* Handle `rpc MODULE FUNCTION [ARGS]`, where ARGS is an Erlang list. */
 static void on_rpc(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	struct part parts[RPC_PARTS] = {{0}};
@@ -158,13 +161,15 @@ static bool is_pair(const struct term *t)
 	return term_type(t) == TERM_TUPLE && term_tuple_size(t) == 2;
 }
 
-/* Reasons that are about this node, not about the order. */
+/* Return true if the error means that this node cannot process commands now, rather than that the
+ * command is invalid. */
 static bool nothing_was_done(const struct term *reason)
 {
 	return term_is_atom(reason, "fenced") || term_is_atom(reason, "no_leader");
 }
 
-/* {ok, Text} or {error, {Reason, Text}} of an order, as text for a person. */
+/* Send the result of an operator command, {ok, Text} or {error, {Reason, Text}}, to the control
+ * client as plain text. */
 static void order_answered(void *arg, bool ok, const struct term *value)
 {
 	struct answer *a = arg;
@@ -187,7 +192,8 @@ static void order_answered(void *arg, bool ok, const struct term *value)
 	free(a);
 }
 
-/* Is each word behind the function a node's name, or "standby"? If not, the answer says which. */
+/* Check that each argument after the function name is a node name or "standby". If not, send an
+ * error reply and return false. */
 static bool names_are_good(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	char text[ORDER_TEXT_MAX];
@@ -205,7 +211,8 @@ static bool names_are_good(struct node *n, uint64_t id, const char *const *args,
 	return true;
 }
 
-/* FUNCTION NODE...: of erlmcp_cluster_membership; found takes all its nodes as one list. */
+/* Handle `order FUNCTION NODE...` by calling erlmcp_cluster_membership:FUNCTION. found/1
+ * (bootstrap) receives all nodes as a single list. */
 static void on_order(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const struct term *terms[MEMBERS_MAX];
@@ -236,7 +243,7 @@ static void on_order(struct node *n, uint64_t id, const char *const *args, size_
 	arena_close(&arena);
 }
 
-/* FILE: as an order, of erlmcp_backup. */
+/* Handle `backup FILE` by calling erlmcp_backup:create/1. */
 static void on_backup(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const struct api_entry *entry = api_find("erlmcp_backup", "create", 1);
@@ -316,7 +323,7 @@ static void on_explain(struct node *n, uint64_t id, const char *const *args, siz
 	reply_json(n, id, node_explain_json);
 }
 
-/* SINCE: milliseconds since the epoch. */
+/* Handle `flight SINCE`: return the flight recorder events since that Unix time in milliseconds. */
 static void on_flight(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const int64_t since_ms = n_args == 1 ? strtoll(args[0], NULL, 10) : 0;
@@ -363,7 +370,7 @@ static void on_cluster_sync(struct node *n, uint64_t id, const char *const *args
 		core_sync(n->core, sync_polled, a);
 }
 
-/* [runbook | PATTERN] */
+/* Handle `metrics [runbook | PATTERN]`. */
 static void on_metrics(struct node *n, uint64_t id, const char *const *args, size_t n_args)
 {
 	const char *what = n_args > 0 ? args[0] : NULL;
@@ -426,8 +433,9 @@ void node_on_control(void *arg, uint64_t id, const char *verb, const char *const
 	      "the running node does not know this command: it may be of another version\n");
 }
 
-/* klass NULL: a value. What cannot travel (too deep, too large) is told as such; a caller that is
- * gone wants no answer any more. */
+/* Reply to an Erlang RPC and free ctx. value is the return value if klass is NULL, or else the
+ * reason of an exception of that class. A term too deep or too large to send becomes a system_limit
+ * error. The reply is dropped if the caller has disconnected. */
 static void answer_call(struct answer *a, const char *klass, const struct term *value)
 {
 	struct net *net = a->node->net;
@@ -456,14 +464,15 @@ static void call_evaluated(void *arg, const struct eval_result *result)
 	struct answer *a = arg;
 
 	if (result == NULL)
-		free(a); /* the node stops */
+		free(a); /* the node is stopping */
 	else if (result->outcome == EVAL_VALUE)
 		answer_call(a, NULL, result->value);
 	else
 		answer_call(a, result->klass == NULL ? "error" : result->klass, result->reason);
 }
 
-/* Not in the registry: perhaps one of the evaluator's pure functions. */
+/* Pass an RPC that is not in the API registry to the evaluator, which may have it as a built-in
+ * function. */
 static void evaluate_call(struct node *n, const struct net_call *call, struct answer *a)
 {
 	struct arena arena;
@@ -501,7 +510,7 @@ void node_on_call(void *arg, const struct net_call *call)
 	int64_t i;
 
 	if (a == NULL)
-		return; /* the caller's own time limit tells it */
+		return; /* the caller will time out */
 	if (arity >= 0 && arity <= API_ARGS_MAX)
 		entry = api_find(call->module, call->function, (unsigned)arity);
 	if (entry == NULL) {

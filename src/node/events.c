@@ -1,6 +1,7 @@
-/* What happened, told to people (log) and to later questions (flight recorder).
+/* Writes cluster events to the log and the flight recorder.
  *
- * RB-008's lines appear byte for byte behind the timestamp; scripts and operators grep them. */
+ * The log lines specified by runbook RB-008 must appear verbatim after the timestamp, because
+ * scripts and operators grep for them. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,8 +11,8 @@
 #include "node/node_internal.h"
 #include "node/node_metrics.h"
 
-/* How this member's clock differs from ours, as well as its heartbeats told: what it takes to put
- * both recorders on one clock. */
+/* Add the peer's clock offset, estimated from heartbeats, to the current event. It is used to align
+ * the two nodes' flight recorders. */
 static void record_clock(struct node *n, const char *peer)
 {
 	const struct clock_offset clock = core_clock(n->core, peer);
@@ -22,7 +23,7 @@ static void record_clock(struct node *n, const char *peer)
 	recorder_int(n->recorder, "error_us", clock.error_us);
 }
 
-/* What a change of state was decided from. */
+/* Add the inputs that caused a state transition to the current flight recorder event. */
 static void record_inputs(struct node *n, const struct cluster_explanation *e)
 {
 	recorder_text(n->recorder, "cause", cause_text(e->cause)->word);
@@ -79,7 +80,8 @@ static void say_majority(struct node *n, const struct core_event *ev)
 	         ev->reachable, ev->needed);
 }
 
-/* A node that serves has just heard the others: one line each. */
+/* On entering a serving state, record the clock offset of each reachable peer. Their heartbeats are
+ * recent at that point. */
 static void record_clocks(struct node *n, const struct core_event *ev)
 {
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
@@ -129,7 +131,7 @@ static void on_member(struct node *n, const struct core_event *ev)
 	record(n, "member", ev);
 }
 
-/* Why no step was made for so long, as far as this process can know. */
+/* Return the most likely cause of an event loop stall, as a static string. */
 static const char *pause_reason(const struct node *n, const struct core_event *ev)
 {
 	if (ev->work_us >= ev->span_us / 2)
@@ -139,7 +141,8 @@ static const char *pause_reason(const struct node *n, const struct core_event *e
 	           : "its process did not run (stopped, suspended, or no CPU time left)";
 }
 
-/* Who reads on finds members lost and leases over: that was not the network. */
+/* Report an event loop stall, so that the unreachable members and expired leases logged after it
+ * are not blamed on the network. */
 static void on_paused(struct node *n, const struct core_event *ev)
 {
 	const char *why = pause_reason(n, ev);
@@ -161,7 +164,8 @@ static void on_countdown(struct node *n, const struct core_event *ev)
 	const long long left = ev->span_us / 1000000;
 	const char *early = left > delay ? ", after the rest of ERLMCP_START_PERIOD" : "";
 
-	/* The countdown begins with the certainty: fenced, and too few members in sight. */
+	/* The countdown starts once the node is certain to be in a minority: it is fenced and too
+	 * few members are reachable. */
 	if (ev->up)
 		say_minority(n, ev);
 
@@ -198,7 +202,7 @@ static void on_shutdown(struct node *n, const struct core_event *ev)
 	node_stop(n, EXIT_MINORITY, "minority partition for longer than SHUTDOWN_DELAY");
 }
 
-/* Its place; n_alarms: it does not stand. */
+/* Return the index of the active alarm that matches ev, or n->n_alarms if there is none. */
 static size_t find_alarm(const struct node *n, const struct core_event *ev)
 {
 	size_t i = 0;
@@ -214,7 +218,7 @@ static void raise_alarm(struct node *n, const struct core_event *ev)
 	struct standing_alarm *a;
 
 	if (find_alarm(n, ev) < n->n_alarms || n->n_alarms == ALARMS_MAX)
-		return; /* logged and recorded all the same */
+		return; /* the caller still logs and records it */
 	a = &n->alarms[n->n_alarms++];
 	/* Peers receive only the first few alarms, and `cluster status` depends on this one. */
 	if (ev->alarm == ALARM_HTTP_STALLED) {
@@ -344,7 +348,8 @@ void node_on_waiting(void *arg, const char *peer, const char *why)
 	         i < sizeof remedies / sizeof remedies[0] ? remedies[i].remedy : "");
 }
 
-/* Why this take-over is earlier than one after silence. */
+/* Report that the leader's process has exited, which explains why failover starts before the
+ * timeout. */
 static void on_leader_dead(struct node *n, const struct core_event *ev)
 {
 	log_line(n->log, LOG_INFO,

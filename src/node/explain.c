@@ -13,7 +13,7 @@
 #include "node/node_internal.h"
 #include "replica/core_consistency.h"
 
-/* All are too large for comfort on a stack. */
+/* Temporary inputs for explain_json(), allocated on the heap because of their size. */
 struct sample {
 	struct cluster_explanation now;
 	struct cluster_status status;
@@ -27,7 +27,7 @@ void node_note_decision(struct node *n, const struct core_event *ev)
 	if (n->decision == NULL)
 		n->decision = calloc(1, sizeof *n->decision);
 	if (n->decision == NULL)
-		return; /* the flight recorder has it all the same */
+		return; /* the transition still goes to the flight recorder */
 	n->decision->made = true;
 	n->decision->from = ev->from;
 	n->decision->boot_us = node_now_us(NULL);

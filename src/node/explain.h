@@ -1,4 +1,5 @@
-/* Keeps what a running node last decided, and tells why it is in its state. */
+/* Collects diagnostics from a running node for `erlmcp-admin explain` and `erlmcp-admin
+ * timeline`. */
 #ifndef NODE_EXPLAIN_H
 #define NODE_EXPLAIN_H
 
@@ -10,14 +11,17 @@
 struct core_event;
 struct node;
 
-/* The state has just changed: keep what this was decided from. */
+/* Save the cluster state transition ev and the inputs that caused it, for `erlmcp-admin explain`.
+ * Call immediately after the transition. Does nothing if out of memory. */
 void node_note_decision(struct node *n, const struct core_event *ev);
 
-/* Append explain_json() of a running node. */
+/* Append a JSON explanation of the node's current cluster state to b; see explain_json(). Sets the
+ * status of b to ST_NOMEM if allocation fails. */
 void node_explain_json(struct node *n, struct buf *b);
 
-/* Append what timeline reads: this node's name and clocks as one JSON object, then its flight
- * recorder from since_ms on. False: it cannot be read. */
+/* Append the input for `erlmcp-admin timeline` to b: a JSON line with the node's name and clocks,
+ * then the flight recorder events since since_ms (Unix time). Returns false if the events cannot be
+ * read or appended. */
 bool node_flight_text(struct node *n, int64_t since_ms, struct buf *b);
 
 #endif

@@ -35,7 +35,7 @@ static json_t *votes(const struct cluster_explanation *e)
 	return list;
 }
 
-/* What was looked at, whenever that was. */
+/* Encode the inputs that determined a cluster state, either now or at a past transition. */
 static json_t *inputs(const struct cluster_explanation *e)
 {
 	return json_pack(
@@ -68,7 +68,8 @@ static json_t *rule(const struct explain_extra *x, enum cause cause)
 		    "itself, serves nobody.",
 		    "runbook", "RB-010, State Synchronization", "remedy",
 		    "It starts over once a majority of the others agrees; or restart it.");
-	/* A new leader without space cannot begin its term: it waits, as all others do. */
+	/* A new leader with a full disk cannot start its term, so it stays unconfirmed like the
+	 * other members. */
 	if (x->disk == CORE_DISK_FULL && (serves(cause) || cause == CAUSE_NOT_CONFIRMED))
 		return json_pack(
 		    "{s:s, s:s, s:s, s:s}", "word", "disk_full", "text",
@@ -158,7 +159,7 @@ static json_t *settings(const struct cluster_config *c, const struct raft_view *
 	                 ms_of(raft->started ? raft->election_us : -1));
 }
 
-/* Its place among those that the status knows; n_members: none. */
+/* Return the index of the named member in status, or status->n_members if it is not found. */
 static size_t place_of(const struct cluster_status *status, const char *name)
 {
 	size_t i = 0;
@@ -168,7 +169,8 @@ static size_t place_of(const struct cluster_status *status, const char *name)
 	return i;
 }
 
-/* Who is known not to hear this member. */
+/* Return a JSON array of the members known not to receive heartbeats from the member at index
+ * `from`. */
 static json_t *unheard_by(const struct cluster_status *status, size_t from)
 {
 	json_t *list = json_array();
@@ -182,8 +184,8 @@ static json_t *unheard_by(const struct cluster_status *status, size_t from)
 	return list;
 }
 
-/* The configuration, or before there is one who is expected: what a cut is played with, as it is
- * now. */
+/* Encode the current Raft members, or the expected members before bootstrap. `erlmcp-admin whatif`
+ * simulates partitions on this list. */
 static json_t *members(const struct explain_extra *x, const struct cluster_status *status,
                        const struct raft_view *raft)
 {

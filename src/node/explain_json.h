@@ -1,7 +1,7 @@
-/* Why a node is in its state, as JSON: what `erlmcp-admin explain` and `whatif` read.
+/* JSON explanation of a node's cluster state, read by `erlmcp-admin explain` and `whatif`.
  *
- * Version 1; documented in doc/reference/incidents.md. Units are in the names; a value that
- * is not known is null. */
+ * The format (version 1) is documented in doc/reference/incidents.md. Key names include the unit,
+ * and unknown values are null. */
 #ifndef NODE_EXPLAIN_JSON_H
 #define NODE_EXPLAIN_JSON_H
 
@@ -12,41 +12,45 @@
 #include "node/status_json.h"
 #include "replica/core.h"
 
-/* The last change of state, with what it was decided from. */
+/* A node's most recent cluster state transition and the inputs that caused it. */
 struct explain_decision {
-	bool made; /* false: there was none since the process started */
+	bool made; /* false until the first transition */
 	enum cluster_state from;
-	int64_t boot_us; /* when, CLOCK_BOOTTIME */
-	int64_t wall_ms; /* the same, since the epoch */
+	int64_t boot_us; /* time of the transition (CLOCK_BOOTTIME) */
+	int64_t wall_ms; /* time of the transition (Unix time) */
 	struct cluster_explanation inputs;
 };
 
-/* What the cluster module does not know. */
+/* Node-level inputs to explain_json() that the cluster module does not track. All pointers are
+ * borrowed. */
 struct explain_extra {
 	const char *node;
 	int64_t now_us;
 	int64_t wall_ms;
-	bool damaged; /* the state in memory differs from the others' */
-	bool served;  /* since the process started */
+	bool damaged; /* in-memory state differs from the other replicas */
+	bool served;  /* has been serving at some point since startup */
 	const char *data_dir;
-	int64_t disk_free; /* bytes; -1: unknown */
+	int64_t disk_free; /* -1 if unknown */
 	int64_t disk_all;
-	enum core_disk disk;  /* whether there is space for what comes */
-	uint64_t disk_stored; /* newest entry on the disk ... */
-	uint64_t disk_commit; /* ... and newest committed one */
+	enum core_disk disk;  /* whether there is space for new writes */
+	uint64_t disk_stored; /* last log index persisted to disk */
+	uint64_t disk_commit; /* last committed log index */
 	const struct cluster_config *settings;
 	const struct explain_decision *decision;
-	const struct status_alarm *alarms; /* that stand here */
+	const struct status_alarm *alarms; /* alarms active on this node */
 	size_t n_alarms;
-	bool hangs[MEMBERS_MAX]; /* its disk, it says; by place in the status */
+	/* Whether each member reports a stalled disk, indexed like the members in the cluster
+	 * status. */
+	bool hangs[MEMBERS_MAX];
 	struct {
-		unsigned files;  /* that this process may open */
-		unsigned places; /* for HTTP clients, therefore; 0: there is no HTTP */
-		unsigned wanted; /* as configured */
+		unsigned files;  /* open file limit of the process */
+		unsigned places; /* effective connection limit; 0 if HTTP is off */
+		unsigned wanted; /* limit implied by the configuration */
 	} http;
 };
 
-/* Append one JSON object and a line break: pure. ST_NOMEM ends as the buffer's status. */
+/* Append one line of JSON to b that explains why the node is in its current cluster state. Performs
+ * no I/O. Sets the status of b to ST_NOMEM if allocation fails. */
 void explain_json(const struct explain_extra *x, const struct cluster_explanation *e,
                   const struct cluster_status *status, const struct raft_view *raft, struct buf *b);
 

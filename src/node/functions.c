@@ -1,4 +1,4 @@
-/* The node as the functions of api/ know it. */
+/* Implements struct api_host, through which the functions in api/ access the node. */
 #include <stdio.h>
 
 #include "base/json_text.h"

@@ -127,12 +127,12 @@ static bool is_ok(const struct health_view *v)
 	return v->may_serve;
 }
 
-/* The first line that fits is the verdict. */
+/* Health rules in priority order. The first match determines the result. */
 static const struct {
 	bool (*fits)(const struct health_view *v);
 	bool ready;
 	const char *reason;
-	const char *message; /* NULL: as the cluster's verdict says */
+	const char *message; /* if NULL, the reason text of the cluster status is used */
 	const char *remedy;
 } verdicts[] = {
     {is_stopping, false, "stopping", "this node was told to stop and answers what is under way",

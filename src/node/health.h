@@ -1,5 +1,6 @@
-/* May this node be given work, and if not, why and what to do: one word for machines, two
- * sentences for people. Pure. Words are documented in doc/reference/http.md and stay. */
+/* Readiness evaluation. Produces a machine-readable reason code and a human-readable message and
+ * remedy. Performs no I/O. The reason codes are a stable interface, documented in
+ * doc/reference/http.md. */
 #ifndef NODE_HEALTH_H
 #define NODE_HEALTH_H
 
@@ -8,34 +9,42 @@
 #include "base/buf.h"
 #include "cluster/cluster.h"
 
+/* The node conditions from which health_evaluate() determines readiness. All pointers are
+ * borrowed. */
 struct health_view {
 	const char *node;
-	bool loading;    /* what is on the disk is being read */
-	bool starting;   /* not everything is open yet */
-	bool stopping;   /* told to stop */
-	bool may_serve;  /* core_may_serve() */
-	bool agreed;     /* core_agreed() */
-	bool damaged;    /* its memory changed by itself */
-	bool data_gone;  /* its data directory was deleted */
-	bool disk_hangs; /* its disk does not answer */
-	bool disk_full;  /* writes are refused: a majority has no space */
-	bool http_full;  /* connections of clients are closed for want of places */
+	bool loading;    /* loading state from disk */
+	bool starting;   /* startup has not finished */
+	bool stopping;   /* shutdown was requested */
+	bool may_serve;  /* result of core_may_serve() */
+	bool agreed;     /* result of core_agreed() */
+	bool damaged;    /* memory corruption was detected */
+	bool data_gone;  /* the data directory was deleted or moved */
+	bool disk_hangs; /* the disk is not responding */
+	bool disk_full;  /* a majority is out of space; writes are rejected */
+	bool http_full;  /* the HTTP connection limit was reached */
 	unsigned alarms;
-	const char *leader; /* NULL: none is known */
+	const char *leader; /* leader's name, or NULL if unknown */
 	int64_t uptime_ms;
-	const struct cluster_status *cluster; /* loading: only why, with the progress, counts */
+	/* Cluster status. While loading, only its reason text, which holds the progress, is
+	 * meaningful. */
+	const struct cluster_status *cluster;
 };
 
+/* Result of a readiness check. */
 struct health {
 	bool ready;
-	const char *reason;  /* the word; static */
-	const char *message; /* static, or the view's */
-	const char *remedy;  /* static */
+	const char *reason;  /* machine-readable reason code; static */
+	const char *message; /* description; static or borrowed from the inputs */
+	const char *remedy;  /* suggested operator action; static */
 };
 
+/* Determine whether the node is ready for requests, and why. The message in the result may point
+ * into v->cluster. */
 struct health health_of(const struct health_view *v);
 
-/* As a JSON object and a line end. ST_NOMEM in b. */
+/* Append the health report for inputs v and result h to b as one line of JSON. Sets the status of b
+ * to ST_NOMEM if allocation fails. */
 void health_json(const struct health_view *v, const struct health *h, struct buf *b);
 
 #endif

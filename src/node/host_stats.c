@@ -14,11 +14,12 @@
 #include "os/loop.h"
 
 enum {
-	PROC_TEXT_MAX = 16 * 1024, /* /proc/net/dev: 130 bytes a device */
-	PATH_TEXT_MAX = 1100,      /* CONFIG_PATH_MAX and a name */
+	PROC_TEXT_MAX = 16 * 1024, /* /proc/net/dev has 130 bytes per interface */
+	PATH_TEXT_MAX = 1100,      /* CONFIG_PATH_MAX plus a file name */
 };
 
-/* A file of /proc in one read. False: it is not there. */
+/* Read a /proc file into ret as a NUL-terminated string. Returns false if it is unreadable or
+ * empty. */
 static bool read_proc(const char *path, char *ret, size_t cap)
 {
 	FILE *f = fopen(path, "re");
@@ -44,7 +45,7 @@ bool host_waits_for_disk(void)
 static double count_fds(void)
 {
 	DIR *d = opendir("/proc/self/fd");
-	double n = -1; /* the one that looks */
+	double n = -1; /* exclude the descriptor opened by opendir() */
 
 	if (d == NULL)
 		return (double)NAN;
@@ -63,7 +64,7 @@ static double limit_of(__rlimit_resource_t resource)
 	return limit.rlim_cur == RLIM_INFINITY ? -1.0 : (double)limit.rlim_cur;
 }
 
-/* The numbers of a line, separated by blanks; returns how many there are, at most cap. */
+/* Parse up to cap whitespace-separated numbers into ret. Returns the number parsed. */
 static size_t read_numbers(const char *text, double *ret, size_t cap)
 {
 	char *end;
@@ -78,8 +79,8 @@ static size_t read_numbers(const char *text, double *ret, size_t cap)
 	return n;
 }
 
-/* proc(5), /proc/pid/stat: behind a name that may hold anything stand the state, a letter, and
- * from the fourth field on numbers. */
+/* Field indexes in /proc/pid/stat (proc(5)), relative to field 4. Numeric fields start there, after
+ * the command name, which can contain any character, and the state letter. */
 enum {
 	STAT_USER = 14 - 4,
 	STAT_SYSTEM = 15 - 4,
@@ -102,7 +103,7 @@ static void from_stat(struct metrics_view *v, const char *text, int64_t now_us, 
 	v->process_cpu_seconds = (field[STAT_USER] + field[STAT_SYSTEM]) / hertz;
 	v->process_virtual_memory_bytes = field[STAT_BYTES];
 	v->process_resident_memory_bytes = field[STAT_PAGES] * (double)sysconf(_SC_PAGESIZE);
-	/* In whole tenths, so that two scrapes tell the same. */
+	/* Round down to 0.1 s so that the start time is stable across scrapes. */
 	boot_s = (double)wall_ms / 1e3 - (double)now_us / 1e6;
 	v->process_start_time_seconds = floor((boot_s + field[STAT_START] / hertz) * 10.0) / 10.0;
 }
@@ -151,7 +152,8 @@ void host_network(struct metrics_view *v)
 	}
 }
 
-/* Bytes on disk of a directory's files. */
+/* Return the disk space in bytes allocated to the regular files in dir, excluding
+ * subdirectories. */
 static double directory_bytes(const char *dir)
 {
 	DIR *d = opendir(dir);

@@ -1,7 +1,7 @@
-/* What the kernel and the disk tell about this process and its host.
+/* Process, network and disk statistics for the metrics endpoint.
  *
- * /proc answers from memory and is read at each scrape. The disk may hang, so a worker looks at
- * it, and a scrape gets what was last seen. */
+ * /proc is served from memory, so it is read on every scrape. Disk access can hang, so a worker
+ * thread collects disk usage and scrapes return the cached values. */
 #ifndef NODE_HOST_STATS_H
 #define NODE_HOST_STATS_H
 
@@ -13,16 +13,17 @@
 struct loop;
 
 enum {
-	DISK_LOOK_US = 10 * 1000 * 1000, /* between looks: a scrape interval */
-	DISK_FILES_MAX = 100000,         /* of one directory; more are not counted */
+	DISK_LOOK_US = 10 * 1000 * 1000, /* about one scrape interval */
+	DISK_FILES_MAX = 100000,         /* maximum files counted per directory */
 };
 
+/* Cached disk usage of the data directory, refreshed on a worker thread. */
 struct disk_figures {
-	const char *dir; /* borrowed; NULL: nobody looks */
-	bool looking;    /* a worker is on it */
-	bool known;      /* the following were seen */
+	const char *dir; /* data directory (borrowed); NULL disables collection */
+	bool looking;    /* a refresh is running on a worker thread */
+	bool known;      /* the last refresh succeeded */
 	int64_t seen_us;
-	/* Written by the worker while looking is set. */
+	/* The worker thread owns the fields below while `refreshing` is set. */
 	bool failed;
 	double log_bytes;
 	double state_bytes;
@@ -30,20 +31,25 @@ struct disk_figures {
 	double size_bytes;
 };
 
-/* This process's first thread, which the node's loop runs in, waits for a disk. */
+/* Return true if the main thread, which runs the node's event loop, is in uninterruptible disk
+ * sleep (state D in /proc/self/stat). */
 bool host_waits_for_disk(void);
 
-/* Fill in the process's figures; now_us: CLOCK_BOOTTIME, wall_ms: the same moment. */
+/* Fill in the process metrics of v: CPU time, memory, file descriptors and start time. now_us
+ * (CLOCK_BOOTTIME) and wall_ms (Unix time) must refer to the same instant. */
 void host_process(struct metrics_view *v, int64_t now_us, int64_t wall_ms);
-/* The network devices' counters. */
+/* Add the receive error counter of each network interface in /proc/net/dev to v. */
 void host_network(struct metrics_view *v);
-/* What was last seen of the disk; look again when that is old. */
+/* Copy the cached disk usage to v, if it is valid and not being refreshed, and start a background
+ * refresh if it is stale. Does not block. */
 void host_disk(struct metrics_view *v, struct disk_figures *d, struct loop *loop, int64_t now_us);
 
-/* Look at the disk again when that is long ago. */
+/* Start refreshing the disk usage on a worker thread, unless a refresh is running or was started
+ * within the last DISK_STATS_REFRESH_US. */
 void host_disk_look(struct disk_figures *d, struct loop *loop, int64_t now_us);
 
-/* One line of /proc/net/dev. False: it is none about a device. */
+/* Parse one line of /proc/net/dev into *ret. Returns false if the line does not describe a network
+ * interface. */
 bool host_device_line(const char *line, struct metrics_device *ret);
 
 #endif

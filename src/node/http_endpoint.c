@@ -59,7 +59,8 @@ static struct health_view node_health(struct node *n)
 	};
 }
 
-/* One of the two pages that tell the verdict, with its status code. */
+/* Append the health report (JSON) or readiness line (text) to ret. Returns HTTP status 200 if the
+ * node is ready, or 503. */
 static uint64_t tell_health(const struct health_view *v, uint32_t page, struct buf *ret)
 {
 	const struct health h = health_of(v);
@@ -76,7 +77,8 @@ static enum exposition_format format_of(uint32_t page)
 	return page == PROBE_OPENMETRICS ? FORMAT_OPENMETRICS : FORMAT_PROMETHEUS;
 }
 
-/* What is to be told of servers of others: while they are read, then through the frontend. */
+/* Log a message about an upstream. Called directly while the configuration is loaded, and through
+ * the frontend afterward. */
 static void log_server(void *arg, enum servers_weight weight, const char *text)
 {
 	static const enum log_level levels[] = {[SERVERS_INFO] = LOG_INFO,
@@ -87,7 +89,7 @@ static void log_server(void *arg, enum servers_weight weight, const char *text)
 	log_line(n->log, levels[weight], "MCP server %s", text);
 }
 
-/* The last ones that were told. */
+/* Replace the cached upstream statistics with the latest ones from the HTTP thread. */
 static void take_figures(struct node *n, const uint8_t *bytes, size_t len)
 {
 	struct upstream_figures *copy = malloc(len);
@@ -102,7 +104,8 @@ static void take_figures(struct node *n, const uint8_t *bytes, size_t len)
 	upstream_watch(n);
 }
 
-/* `bytes` is the number of the recorder's line from which on its lines are wanted. */
+/* Append a dashboard update to ret. bytes holds the sequence number (uint64_t) of the first flight
+ * recorder event to include. Returns the next sequence number. */
 static uint64_t tell_live(struct node *n, uint32_t page, const uint8_t *bytes, size_t len,
                           struct buf *ret)
 {
@@ -154,11 +157,12 @@ static uint64_t on_page(void *arg, uint32_t page, const uint8_t *bytes, size_t l
 		offers_json(state_store(n->state), ret);
 		return 200;
 	default:
-		return 200; /* it was about the counts */
+		return 200; /* the request only delivered counters */
 	}
 }
 
-/* In the frontend's thread, which sees nothing else of this node. */
+/* Append a not-ready response for a stalled node loop and return 503. Runs on the HTTP thread, so
+ * it must not access mutable node state. */
 static uint64_t tell_still(const struct node *n, uint32_t page, int64_t still_us, struct buf *ret)
 {
 	static const char remedy[] =
@@ -194,7 +198,7 @@ static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct
 	return tell_health(&v, page, ret);
 }
 
-/* Skills that the operator names, and for agents that look after the cluster its runbooks. */
+/* Load the configured skills and, if the admin tools are enabled, the runbooks. */
 static enum status open_skills(struct node *n, char why[SKILLS_WHY_MAX])
 {
 	const struct node_config *c = n->config;
@@ -211,7 +215,7 @@ static enum status open_skills(struct node *n, char why[SKILLS_WHY_MAX])
 	return ST_OK;
 }
 
-/* Servers that desktop clients start by themselves elsewhere. */
+/* Load the upstream definitions from the servers file, if one is configured. */
 static enum status open_servers(struct node *n, char why[SERVERS_WHY_MAX])
 {
 	const struct servers_ops ops = {.arg = n, .log = log_server};
@@ -223,7 +227,7 @@ static enum status open_servers(struct node *n, char why[SERVERS_WHY_MAX])
 	           : servers_open(n->config->mcp_config, &options, &ops, &n->servers, why);
 }
 
-/* What MCP clients find here. False: told to the log. */
+/* Build the catalog and create the MCP gateway. Logs the error and returns false on failure. */
 static bool open_mcp(struct node *n)
 {
 	char why[PROGRAMS_WHY_MAX] = "out of memory";

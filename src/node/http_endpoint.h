@@ -1,5 +1,5 @@
-/* What the HTTP port tells of this node: metrics and health. Documented in doc/reference/http.md.
- */
+/* Sets up the node's HTTP port, which serves MCP, metrics and health checks. See
+ * doc/reference/http.md. */
 #ifndef NODE_HTTP_ENDPOINT_H
 #define NODE_HTTP_ENDPOINT_H
 
@@ -7,11 +7,12 @@
 
 struct node;
 
-/* Listen, when there is to be a port. When it cannot be had that is logged, and the node goes on:
- * without this endpoint it serves as well, only unobserved. False: what MCP clients are to find
- * cannot be read, which was logged. */
+/* Create the MCP gateway and start the HTTP server, unless http_port is 0. Logs an error and
+ * returns false if the MCP catalog cannot be loaded or the dashboard cannot be allocated. Failure
+ * to listen only logs a warning, and the node continues without HTTP. */
 bool node_open_http(struct node *n);
-/* After the frontend is gone. */
+/* Free the MCP gateway, its catalog and providers, and the dashboard. Call only after the HTTP
+ * frontend has been freed. */
 void node_close_mcp(struct node *n);
 
 #endif

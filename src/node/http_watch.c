@@ -11,11 +11,12 @@
 enum { BUSIEST_MAX = 112, REMEDY_MAX = 200 };
 
 enum {
-	STALL_US = 5000000, /* without a tick, after which the HTTP thread counts as stalled */
+	STALL_US = 5000000, /* the HTTP thread is stalled after this long without a tick */
 	CHECK_GAP_MAX_US = 2000000, /* a longer gap means that the whole process was paused */
 };
 
-/* A line in the log so often; and the alarm is over when nobody was closed for so long. */
+/* Interval between log messages about dropped connections. The alarm is also cleared after this
+ * long without a drop. */
 #define TOLD_US INT64_C(60000000)
 
 static void tell_busiest(const struct node *n, char ret[BUSIEST_MAX])
@@ -29,7 +30,7 @@ static void tell_busiest(const struct node *n, char ret[BUSIEST_MAX])
 		               address_network_text(http->busiest, address), http->busiest_places);
 }
 
-/* Why there are no more, and what to do. */
+/* Describe what determines the HTTP connection limit and how to raise it. */
 static void tell_remedy(const struct node *n, char ret[REMEDY_MAX])
 {
 	const unsigned files = listener_descriptors();

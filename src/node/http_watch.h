@@ -7,12 +7,14 @@
 
 struct node;
 
+/* State for detecting that the HTTP server is at its connection limit or that its thread is
+ * stalled. */
 struct http_watch {
-	bool full;         /* the alarm stands */
-	uint64_t closed;   /* so many were, at the last look ... */
-	int64_t closed_us; /* ... and the last ones then */
-	uint64_t told;     /* so many when the log was told last ... */
-	int64_t told_us;   /* ... and then */
+	bool full;         /* the connection limit alarm is active */
+	uint64_t closed;   /* connections evicted or rejected as of the last check */
+	int64_t closed_us; /* when `dropped` last increased */
+	uint64_t told;     /* value of `dropped` at the last log message */
+	int64_t told_us;   /* time of the last log message */
 
 	bool stalled;       /* the http_stalled alarm is active */
 	uint64_t ticks;     /* frontend_ticks() at the last check */
@@ -20,7 +22,8 @@ struct http_watch {
 	int64_t stalled_us; /* how long ticks has not changed */
 };
 
-/* Once a second. */
+/* Raise or clear the alarms for the HTTP connection limit and a stalled HTTP thread. Call once per
+ * second on the node's loop thread. */
 void http_watch_look(struct node *n);
 
 #endif

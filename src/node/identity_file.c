@@ -51,7 +51,7 @@ static void store_behind(void *arg, const void *id, size_t len)
 
 	(void)len;
 	if (identity_store(f->dir, id) != ST_OK)
-		return; /* the next one has all of it */
+		return; /* the next write contains the complete identity */
 }
 
 enum status identity_file_init(struct identity_file *f, const char *dir)

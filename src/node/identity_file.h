@@ -1,30 +1,36 @@
-/* The identity on disk: data_dir/identity, replaced atomically and durably. */
+/* Persists the node's identity in data_dir/identity. Updates are atomic and durable. */
 #ifndef NODE_IDENTITY_FILE_H
 #define NODE_IDENTITY_FILE_H
 
 #include "base/status.h"
 #include "cluster/identity.h"
 
-/* Read it. ST_NOT_FOUND: there is none. ST_CORRUPT, ST_UNSUPPORTED, ST_IO with *fault. */
+/* Read and decode dir/identity into *ret. Returns ST_NOT_FOUND if the file does not exist, or
+ * ST_CORRUPT, ST_UNSUPPORTED or ST_IO with details in *fault. */
 CHECKED enum status identity_load(const char *dir, struct identity *ret, struct fault *fault);
 
-/* Write it: what fails is as of durable_replace(). */
+/* Atomically replace dir/identity with id and sync it to disk. See durable_replace() for the
+ * errors. */
 CHECKED enum status identity_store(const char *dir, const struct identity *id);
 
-/* The file of a running node. */
+/* Writer for a running node's identity file. Keeps synchronous and background writes in order. */
 struct identity_file {
 	const char *dir;
 	struct write_behind *behind;
 };
 
-/* Borrows dir until it is closed. ST_NOMEM. close waits for all writes, and works on a zeroed one.
- */
+/* Initialize a writer for dir/identity. Borrows dir until identity_file_close(). Returns ST_OK or
+ * ST_NOMEM. */
 CHECKED enum status identity_file_init(struct identity_file *f, const char *dir);
+
+/* Wait for pending writes and release the writer. Safe to call on a zeroed struct. */
 void identity_file_close(struct identity_file *f);
 
-/* As identity_store(), after all that was asked for before. */
+/* Wait for pending background writes, then write id to disk synchronously. Returns the result of
+ * identity_store(). */
 CHECKED enum status identity_file_store(struct identity_file *f, const struct identity *id);
-/* Copies it, and does not wait for the disk. When that fails the file stays as it was. */
+/* Copy id and write it to disk in the background. Errors are not reported; a failed write leaves
+ * the previous file in place. */
 void identity_file_store_soon(struct identity_file *f, const struct identity *id);
 
 #endif

@@ -7,17 +7,17 @@
 #include "api/api.h"
 #include "node/node_internal.h"
 
-enum { WRONG_MAX = 200 }; /* a function's name, and what one argument should be */
+enum { WRONG_MAX = 200 }; /* fits a function name and an expected type */
 
 struct job {
-	struct queue link; /* in jobs.waiting, or nowhere */
+	struct queue link; /* in eval_jobs.waiting while queued */
 	struct jobs *jobs;
 	struct eval *eval;
 	struct eval_result result;
-	const struct api_entry *entry;  /* call that the last run stopped at */
-	const struct term *const *args; /* its arguments, in the evaluation's memory */
-	uint32_t call;                  /* its number */
-	char wrong[WRONG_MAX];          /* what was wrong with it; "": nothing that is known */
+	const struct api_entry *entry;  /* API call that suspended the evaluation */
+	const struct term *const *args; /* call arguments, owned by eval */
+	uint32_t call;                  /* sequence number of the call */
+	char wrong[WRONG_MAX];          /* details of a badarg error, or empty */
 	job_done_cb done;
 	void *arg;
 };
@@ -64,7 +64,8 @@ static void run(void *arg)
 	eval_run(job->eval, &job->result);
 }
 
-/* As Erlang's shell has it. */
+/* If an API call failed with badarg, describe the invalid argument in the format of the Erlang
+ * shell. */
 static void note_wrong(struct job *job, bool ok, const struct term *reason)
 {
 	const struct api_entry *e = job->entry;

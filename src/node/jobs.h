@@ -1,8 +1,8 @@
-/* Evaluations under way: text of an operator or a foreign node's call.
+/* Queue of Erlang expression evaluations, requested by operators or by RPC from other Erlang nodes.
  *
- * The evaluator runs on a worker thread, so that no expression delays a heartbeat; calls to the
- * API registry come back to the loop's thread, and the evaluation is replayed with their
- * answers (see erlang/eval/eval.h). */
+ * The evaluator runs on a worker thread so that an expression cannot delay heartbeats. Calls to the
+ * API registry run on the loop thread, and the evaluation is then replayed with their results (see
+ * erlang/eval/eval.h). */
 #ifndef NODE_JOBS_H
 #define NODE_JOBS_H
 
@@ -16,30 +16,36 @@
 struct node;
 
 enum {
-	JOBS_RUNNING_MAX = 2,   /* worker threads that evaluations may take from the disk */
-	JOBS_WAITING_MAX = 256, /* further ones wait for their turn, others are refused */
+	JOBS_RUNNING_MAX = 2,   /* concurrent jobs; the thread pool is shared with disk I/O */
+	JOBS_WAITING_MAX = 256, /* queue length at which new jobs are rejected */
 };
 
+/* A node's queued and running Erlang expression evaluations. Loop thread only. */
 struct jobs {
 	struct node *node;
-	struct queue waiting; /* of struct job: not yet on a worker */
+	struct queue waiting; /* jobs waiting for a worker thread */
 	size_t n_waiting;
-	size_t n_running; /* on a worker right now */
-	size_t n;         /* all, those that wait for an answer of the registry included */
-	uint64_t refused; /* because as many as may waited */
+	size_t n_running; /* jobs running on a worker thread */
+	size_t n;         /* all jobs, including those waiting for an API call */
+	uint64_t refused; /* jobs rejected because the queue was full */
 	bool closing;
 };
 
-/* The result lives until the callback returns; NULL: the node stops, only release arg. */
+/* Called when an evaluation finishes. result is valid only during the call. It is NULL if the node
+ * is stopping, in which case the callback should only release arg. */
 typedef void (*job_done_cb)(void *arg, const struct eval_result *result);
 
+/* Initialize an empty evaluation queue. Borrows node. */
 void jobs_init(struct jobs *j, struct node *node);
 
-/* Start one. Copies text. ST_BUSY: too many wait; ST_NOMEM. done comes exactly once, later. */
+/* Queue the Erlang expression in text for evaluation on a worker thread. Copies text. On ST_OK,
+ * done is called exactly once, on the loop thread. Returns ST_BUSY if the queue is full, ST_CLOSED
+ * during shutdown, or ST_NOMEM. */
 CHECKED enum status jobs_start(struct jobs *j, const char *text, size_t len, job_done_cb done,
                                void *arg);
 
-/* No new ones; those under way end without a result. True when none is left. */
+/* Reject new evaluations and cancel queued ones. All outstanding jobs complete with a NULL result.
+ * Returns true if no jobs remain; may be called repeatedly. */
 bool jobs_close(struct jobs *j);
 
 #endif

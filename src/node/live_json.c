@@ -10,7 +10,8 @@
 #include "node/node_internal.h"
 #include "node/status_json.h"
 
-/* Counts of each bucket; the page takes the difference of two moments. */
+/* Encode the bucket counts of a histogram. The dashboard computes the difference between two
+ * samples. */
 static json_t *histogram(const uint64_t counts[HISTOGRAM_BUCKETS + 1])
 {
 	json_t *list = json_array();
@@ -30,7 +31,7 @@ static json_t *bounds(void)
 	return list;
 }
 
-/* All operations of the client channel and of Erlang's functions. */
+/* Return the combined latency histogram of all client channel and Erlang API operations. */
 static struct histogram operations(const struct metrics *m)
 {
 	struct histogram all = {.scale = SCALE_REQUEST};
@@ -56,7 +57,7 @@ static json_t *load(const struct node *n)
 	                 (json_int_t)n->served.http.connections);
 }
 
-/* The section that this node's state refers to. */
+/* Return the runbook section that applies to the node's current state, or "" if out of memory. */
 static const char *runbook(const struct node *n)
 {
 	struct cluster_explanation *e = malloc(sizeof *e);
@@ -70,7 +71,7 @@ static const char *runbook(const struct node *n)
 	return section;
 }
 
-/* A part of the last line: what ends with a line end of its own. */
+/* Strip a trailing newline from b, then append next on the same line. */
 static void close_part(struct buf *b, const char *next)
 {
 	if (b->len > 0 && b->base[b->len - 1] == '\n')

@@ -1,4 +1,4 @@
-/* What the live page shows of a running node. */
+/* JSON updates for the dashboard of a running node. */
 #ifndef NODE_LIVE_JSON_H
 #define NODE_LIVE_JSON_H
 
@@ -9,9 +9,9 @@
 struct health_view;
 struct node;
 
-/* Append lines of JSON: the flight recorder's from this number on, then one with the verdict, the
- * status, the load and the runbook's section. Touches no disk: one that hangs would hold up the
- * node. Returns the number of the recorder's next line. */
+/* Append a dashboard update to ret as JSON lines: the flight recorder events starting at sequence
+ * number `from`, then one object with health, status, load and the relevant runbook section.
+ * Performs no disk I/O, which could block the node. Returns the next event's sequence number. */
 uint64_t node_live_json(struct node *n, const struct health_view *health, uint64_t from,
                         struct buf *ret);
 

@@ -13,25 +13,27 @@
 #include "os/startup_loop.h"
 
 enum {
-	TELL_US = 1000000, /* between sentences to the service manager */
-	PATIENCE_S = 60,   /* without progress, until the manager's own patience counts again */
-	MB = 1000000,      /* as disks are sold */
-	ASKER_EXIT = 2,    /* of whoever asks meanwhile: as if no node answered */
+	TELL_US = 1000000, /* between status updates to the service manager */
+	/* Stop extending the service manager's start timeout after this long without progress. */
+	PATIENCE_S = 60,
+	MB = 1000000,      /* decimal megabyte */
+	ASKER_EXIT = 2,    /* CLI exit code, the same as for an unreachable node */
 };
 
 struct loading {
-	struct node *node; /* the thread reads its configuration, and takes its control socket */
+	/* the thread reads its configuration and shares its control socket */
+	struct node *node;
 	struct side *side;
-	struct control *control; /* NULL: none */
-	struct notify *manager;  /* NULL: nobody wants to be told */
-	int64_t told_us;         /* when the manager was told last */
-	int64_t moved_us;        /* when there was progress last */
-	uint64_t seen;           /* how much had been read then */
+	struct control *control; /* NULL if the socket could not be shared */
+	struct notify *manager;  /* NULL if there is no service manager */
+	int64_t told_us;         /* time of the last service manager update */
+	int64_t moved_us;        /* when loading last advanced */
+	uint64_t seen;           /* bytes loaded at that time */
 };
 
 static void closed(void *arg)
 {
-	(void)arg; /* the memory goes when the thread has ended */
+	(void)arg; /* freed after the thread exits */
 }
 
 static void say(const struct progress *p, char *text, size_t size)
@@ -57,7 +59,7 @@ static void on_request(void *arg, uint64_t id, const char *verb, const char *con
 	(void)n_args;
 	if (strcmp(verb, "stop") == 0) {
 		control_reply_text(l->control, id, 0, "ok\n", "");
-		_exit(EXIT_STOPPED); /* nothing was begun: as good as a signal */
+		_exit(EXIT_STOPPED); /* nothing to clean up yet, as with a signal */
 	}
 	if (strcmp(verb, "pid") == 0) {
 		(void)snprintf(text, sizeof text, "%ld\n", (long)getpid());
@@ -127,7 +129,8 @@ static void on_close(void *arg)
 	l->manager = NULL;
 }
 
-/* NULL: without memory or a thread it loads without a word. */
+/* Start the thread that reports status during loading. Returns NULL if allocation or thread
+ * creation fails. */
 static struct loading *begin(struct node *n)
 {
 	struct loading *l = calloc(1, sizeof *l);
@@ -163,7 +166,7 @@ void loading_progress(struct node *n, uint64_t done, uint64_t all)
 	atomic_store(&n->progress.all, all);
 }
 
-/* The node's own loop serves from now on. */
+/* Stop the status thread and free l, which may be NULL. The node's main loop takes over. */
 static void end(struct loading *l)
 {
 	if (l == NULL)

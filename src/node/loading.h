@@ -1,8 +1,9 @@
-/* What a node says while it reads what it has on its disk and can do nothing else. The operator's
- * endpoint and the service manager are served by a thread of their own when reading takes longer
- * than a moment; HTTP has one anyway (frontend/).
+/* Status reporting while the main thread is blocked loading state from disk. Unless loading
+ * finishes quickly, a helper thread serves the control socket and notifies the service manager.
+ * HTTP already has its own thread (frontend/).
  *
- * Other threads see what is set before, and the progress; nothing of the core. */
+ * These threads may read only the progress counters and data set before loading began. They must
+ * not access the replica. */
 #ifndef NODE_LOADING_H
 #define NODE_LOADING_H
 
@@ -14,18 +15,24 @@
 
 struct node;
 
-/* Note what can be told meanwhile, before any thread is there. */
+/* Capture the cluster status to report while the node loads its state. Call before starting any
+ * thread that reads it. */
 void loading_prepare(struct node *n);
 
-/* core_start(), as it is called; meanwhile the node's endpoints are served. Without memory or a
- * thread for that it loads without a word. */
+/* Load the node's state with core_start() and return its status, with a message in *error on
+ * failure. Meanwhile, a helper thread serves the control socket and notifies the service manager.
+ * If that thread cannot be started, loading proceeds without it. */
 CHECKED enum status loading_run(struct node *n, const char **why);
 
-/* So much of the state was read, of all. */
+/* Publish how many bytes of the state have been loaded from disk, for other threads to report. */
 void loading_progress(struct node *n, uint64_t done, uint64_t all);
 
-/* From any thread: what is known. The view borrows cluster, which this fills in. */
+/* Return the health check inputs for a node that is still loading. Fills in *cluster, which the
+ * result borrows. Safe to call from any thread. */
 struct health_view loading_health(const struct node *n, struct cluster_status *cluster);
+
+/* Append the metrics available during loading (progress and host statistics) to b. Sets the status
+ * of b to ST_NOMEM if allocation fails. Safe to call from any thread. */
 void loading_metrics(const struct node *n, enum exposition_format format, struct buf *b);
 
 #endif

@@ -1,8 +1,8 @@
-/* Composes one node: start and stop order.
+/* Creates a node's components and runs its event loop.
  *
- * Start: data directory and its lock, identity (its boot counter grows before anything else
- * happens), storage, core, network, control socket. Stop is the reverse, and asynchronous where
- * libuv is: node_stop() in stop.c. */
+ * The startup order is: data directory and lock, identity (whose boot counter is incremented before
+ * anything else), storage, replica, network, control socket. Shutdown runs in reverse order and is
+ * asynchronous where libuv requires it; see node_stop() in stop.c. */
 #include <assert.h>
 #include <ctype.h>
 #include <dirent.h>
@@ -26,17 +26,18 @@
 #include "node/offline_recovery.h"
 #include "os/lockfile.h"
 
-/* Larger blocks go back to the system when they are freed. Without a fixed value the C library
- * learns from the first big evaluation to keep the memory of all later ones. */
+/* Larger allocations use mmap() and are returned to the OS when freed. Without a fixed threshold,
+ * the C library raises it after the first large evaluation and retains the memory of later ones. */
 enum { GIVE_BACK_BYTES = 256 << 10 };
 
-/* Bytes of commands between snapshots: at least one segment of the log, which is what it is thrown
- * away by; at most what a node reads again in a second when it starts. */
+/* Bounds on the bytes of commands between snapshots. The minimum is one log segment, the unit of
+ * compaction. The maximum is what a node can replay in one second at startup. */
 enum { SNAPSHOT_BYTES_MIN = 8 << 20, SNAPSHOT_BYTES_MAX = 128 << 20 };
-/* Of commands that a restarted node applies in one turn of its loop at most, some 100 ms. */
+/* Bytes of commands between commit checkpoints. Limits what a restarted node applies in one loop
+ * iteration to about 100 ms of work. */
 enum { COMMIT_MARK_BYTES = 16 << 20 };
 
-/* libuv's workers: four for the disk, the rest for evaluations. */
+/* Size of libuv's thread pool: four threads for disk I/O and the rest for evaluations. */
 #define NODE_THREADS "8"
 
 static void ops_send(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
@@ -47,7 +48,7 @@ static void ops_send(void *arg, const char *peer, enum traffic traffic, const ui
 	                                         [TRAFFIC_BULK] = NET_BULK};
 	struct node *n = arg;
 
-	/* A message that cannot be queued is a lost message: every protocol above repeats. */
+	/* Drop the message if it cannot be queued. All higher-level protocols retransmit. */
 	if (net_send(n->net, peer, classes[traffic], bytes, len) != ST_OK)
 		return;
 }
@@ -69,7 +70,7 @@ static void ops_keep(void *arg, const char *peer, bool keep)
 		log_line(n->log, LOG_WARNING, "Node '%s' cannot be kept connected", peer);
 }
 
-/* Who belongs to a cluster again waits for none any more. */
+/* Remove the lost-disk marker once the node belongs to a cluster again. */
 static void unmark_lost(struct node *n, const struct identity *id)
 {
 	if (n->lost_disk && id->state != IDENTITY_EMPTY) {
@@ -111,8 +112,9 @@ static void ops_reset(void *arg, const char *why)
 	node_stop(n, EXIT_STOPPED, why);
 }
 
-/* The log may take an eighth of the disk between snapshots: with what is kept behind them, what
- * is reserved and two snapshots of a state as large, it stays below the half. */
+/* Return how many bytes the log may grow between snapshots: one eighth of the disk, within fixed
+ * bounds. Together with trailing entries, reserved space and two snapshots of that size, usage
+ * stays below half of the disk. */
 static uint64_t snapshot_bytes(const char *data_dir)
 {
 	struct statvfs disk;
@@ -161,7 +163,7 @@ static bool make_directory(struct node *n, const char *path)
 	return false;
 }
 
-/* True when the directory holds files of a log. */
+/* Return true if dir contains Raft metadata, segment or snapshot files. */
 static bool holds_log(const char *dir)
 {
 	const struct dirent *entry;
@@ -179,8 +181,8 @@ static bool holds_log(const char *dir)
 	return found;
 }
 
-/* Another incarnation's log must not be taken for this one's: it would contradict the
- * cluster's under the same indexes. */
+/* Log an error and return false if a Raft log exists without an identity. A log from another
+ * incarnation could conflict with the cluster's entries at the same indexes. */
 static bool log_is_ours(struct node *n, const char *raft_dir, const struct identity *id)
 {
 	if (id->state != IDENTITY_EMPTY || !holds_log(raft_dir))
@@ -192,8 +194,9 @@ static bool log_is_ours(struct node *n, const char *raft_dir, const struct ident
 	return false;
 }
 
-/* The identity with its boot counter grown, durably: a peer that saw a higher one knows that
- * this disk is an old copy. */
+/* Load or create the identity, increment its boot counter and persist it. A peer that has seen a
+ * higher counter can then detect a stale copy of the data directory. Logs the error and returns
+ * false on failure. */
 static bool load_identity(struct node *n, const char *raft_dir, struct identity *id)
 {
 	struct fault fault;
@@ -236,7 +239,8 @@ static void on_storage_failed(void *arg, const char *why)
 	node_on_core_event(arg, &ev);
 }
 
-/* A recovery, a restore, or this node's own setting aside that a crash interrupted. */
+/* Complete a recovery, restore or data reset that was interrupted by a crash. Returns false on
+ * error. */
 static bool finish_rescue(struct node *n)
 {
 	char aside[ASIDE_NAME_MAX] = "";
@@ -297,8 +301,9 @@ static bool open_core(struct node *n)
 	return state_new(n->core, node_random(NULL), &n->state) == ST_OK;
 }
 
-/* Damage is what was read and is wrong. A disk that fails may fail again, a log that is missing
- * may be on a disk that is not there yet; and alone there is nobody to join. */
+/* Return true if the node may move its log aside and rejoin automatically. Only corruption
+ * qualifies: an I/O error may recur, and a missing log may be on a disk that is not mounted yet. A
+ * single node has no cluster to rejoin. */
 static bool may_rejoin(const struct node *n, enum status st, bool had_log)
 {
 	return st == ST_CORRUPT && had_log && n->config->damaged_log == DAMAGED_REJOIN &&
@@ -319,7 +324,7 @@ static bool start_core(struct node *n)
 		unmark_lost(n, core_identity(n->core));
 		return true;
 	}
-	/* Whole, and not for this release: nothing is set aside. */
+	/* The data is intact but too new for this release, so leave it in place. */
 	if (store_beyond(core_store(n->core)) != 0) {
 		node_refused(n);
 		n->exit_code = EXIT_REMOVED;
@@ -368,7 +373,7 @@ static void on_turn(void *arg)
 
 	data_watch_turn(n, began_us);
 	(void)core_run(n->core);
-	/* Members' disks and ours work at the same time. */
+	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
 	storage_submit(n->storage);
 	if (n->clients != NULL)
@@ -422,7 +427,8 @@ static void node_free(struct node *n)
 	clients_free(n->clients);
 }
 
-/* Keep the data for whoever wants to look, and begin as nobody; who is nobody founds nothing. */
+/* Move the node's data aside for inspection so that it restarts with an empty identity. The
+ * lost-disk marker prevents it from bootstrapping a new cluster. Returns false on error. */
 static bool move_aside(struct node *n)
 {
 	char name[ASIDE_NAME_MAX];
@@ -437,7 +443,7 @@ static bool move_aside(struct node *n)
 	log_line(n->log, LOG_NOTICE, "What this node had is kept in %s/%s", n->config->data_dir,
 	         name);
 	if (recorder_open(n->config->data_dir, &r) != ST_OK)
-		return true; /* an incident goes unrecorded */
+		return true; /* not fatal; the event is just not recorded */
 	recorder_begin(r, "set_aside", node_now_us(NULL), node_wall_ms(NULL));
 	recorder_text(r, "why", n->reset_why);
 	recorder_text(r, "kept_in", name);
@@ -474,7 +480,8 @@ static struct node *node_new(const struct node_config *config, struct log *log)
 	return n;
 }
 
-/* One life of the node; *again: it was reset and lives once more. */
+/* Run the node until it stops and return its exit code. Sets *restart if its data was reset and it
+ * must be started again. */
 static int run_once(const struct node_config *config, struct log *log, bool *again)
 {
 	struct node *n = node_new(config, log);
@@ -518,6 +525,6 @@ int node_main(const struct node_config *config, struct log *log)
 	}
 	while (again)
 		code = run_once(config, log, &again);
-	(void)close(lock_fd); /* gives the lock up */
+	(void)close(lock_fd); /* releases the lock */
 	return code;
 }

@@ -1,4 +1,4 @@
-/* Gathers a running node's figures for metrics_render(). */
+/* Collects the statistics of a running node for metrics_render(). */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>

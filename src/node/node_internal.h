@@ -1,5 +1,5 @@
-/* One running node: the core joined with sockets, disk, log and endpoints. Shared by the files of
- * this room that touch the world; nobody else includes it. */
+/* Internal declarations shared by the files in src/node that perform I/O. Other modules must not
+ * include this header. */
 #ifndef NODE_NODE_INTERNAL_H
 #define NODE_NODE_INTERNAL_H
 
@@ -33,21 +33,25 @@
 
 struct explain_decision;
 
-/* Loading, as other threads see it: what does not change, and how much was read. */
+/* Progress of loading the state from disk at startup. Other threads may read it: only the atomic
+ * counters change during loading. */
 struct progress {
 	struct cluster_status cluster;
-	uint64_t cluster_id; /* 0: none */
+	uint64_t cluster_id; /* 0 if the node belongs to no cluster */
 	atomic_uint_fast64_t done;
-	atomic_uint_fast64_t all; /* 0: not known yet */
+	atomic_uint_fast64_t all; /* 0 until the total is known */
 };
 
+/* An alarm that has been raised on this node and not yet cleared. */
 struct standing_alarm {
 	enum alarm alarm;
-	char peer[NODE_NAME_MAX]; /* about whom; empty: nobody in particular */
+	char peer[NODE_NAME_MAX]; /* affected peer, or empty if not specific to one */
 	char text[ALARM_TEXT_MAX];
-	int64_t since_ms; /* wall clock */
+	int64_t since_ms; /* when it was raised (Unix time) */
 };
 
+/* A running node: the sans-I/O replica core together with its network, storage, log and client
+ * endpoints. */
 struct node {
 	struct loop *loop;
 	const struct node_config *config;
@@ -56,25 +60,25 @@ struct node {
 	struct identity_file identity;
 	struct storage *storage;
 	struct core *core;
-	struct state *state; /* what clients and operators use of it */
-	struct api_host api; /* ... the functions; set when everything is open */
+	struct state *state; /* client and operator interface to the core */
+	struct api_host api; /* context for API functions; set once all is open */
 	struct net *net;
 	struct control *control;
-	struct notify *manager;  /* service manager; NULL: nobody wants to be told */
-	struct clients *clients; /* NULL: no client channel */
+	struct notify *manager;  /* NULL if there is no service manager */
+	struct clients *clients; /* NULL if the client channel is disabled */
 	struct frontend *frontend;
-	struct catalog *catalog;   /* what MCP clients find here; HTTP's thread changes it */
-	json_t *own_offers;        /* names of what this node itself has for them; owned */
-	struct programs *programs; /* ... and who answers for it; NULL: nobody */
-	struct servers *servers;   /* ... of others; NULL: none */
-	struct skills *skills;     /* the same; from the operator's folder */
-	struct skills *runbooks;   /* the same; from the release's */
-	struct mcp *mcp;           /* NULL: no HTTP */
+	struct catalog *catalog;   /* MCP catalog; modified by the HTTP thread */
+	json_t *own_offers;        /* names of this node's catalog entries; owned */
+	struct programs *programs; /* command provider, or NULL */
+	struct servers *servers;   /* upstream MCP servers, or NULL */
+	struct skills *skills;     /* skills from the operator's directory, or NULL */
+	struct skills *runbooks;   /* skills shipped with the release, or NULL */
+	struct mcp *mcp;           /* NULL if HTTP is disabled */
 	struct live *dashboard;
-	struct frontend_counts served; /* what it told last */
+	struct frontend_counts served; /* latest counters from the HTTP thread */
 	struct progress progress;
-	int64_t load_us;  /* how long loading took */
-	struct jobs jobs; /* evaluations under way */
+	int64_t load_us;  /* time taken to load the state at startup */
+	struct jobs jobs; /* evaluations in progress */
 	struct metrics metrics;
 	struct disk_figures disk;
 	struct data_watch data;
@@ -83,69 +87,84 @@ struct node {
 	struct {
 		struct cluster_status cluster;
 		struct raft_view raft;
-	} seen; /* the last sample for metrics and health: too large for a stack */
-	struct upstream_figures *upstreams; /* of MCP servers of others; owned */
+	} seen; /* latest sample for metrics and health checks; too large for the stack */
+	struct upstream_figures *upstreams; /* per-upstream statistics; owned */
 	size_t n_upstreams;
-	bool upstream_fails;  /* the alarm stands */
-	int64_t sync_look_us; /* when the members' progress was last looked at, after a heal */
+	bool upstream_fails;  /* ALARM_UPSTREAM is active */
+	int64_t sync_look_us; /* last check of member catch-up after a partition */
 	int64_t render_us;    /* how long the last scrape took */
 	struct standing_alarm alarms[ALARMS_MAX];
 	size_t n_alarms;
-	int64_t cpu_us;     /* node_cpu_us() when it told of itself last */
-	int64_t paused_ms;  /* the last time that the process did not run; 0: none */
-	int64_t resumed_us; /* when that ended */
+	int64_t cpu_us;     /* node_cpu_us() at the last member report */
+	int64_t paused_ms;  /* length of the last process stall, or 0 */
+	int64_t resumed_us; /* when that stall ended */
 	struct peer_states peer_states;
 	struct commit_watch commits;
-	int64_t started_us;                /* CLOCK_BOOTTIME */
-	int64_t served_us;                 /* first time this process served; 0: not yet */
-	struct explain_decision *decision; /* the last one, owned; NULL: none yet */
-	char leader[NODE_NAME_MAX];        /* as last logged */
-	bool countdown_over;               /* a minority's countdown ended in a dry run */
-	bool running;                      /* it came up */
-	bool closed;                       /* everything was told to close */
-	bool stopping_now;                 /* a stop was asked for */
-	unsigned stop_waits;               /* looks at the evaluations under way since then */
+	int64_t started_us;                /* start time (CLOCK_BOOTTIME) */
+	int64_t served_us;                 /* when this process first began serving, or 0 */
+	struct explain_decision *decision; /* latest state transition, or NULL; owned */
+	char leader[NODE_NAME_MAX];        /* most recently logged leader */
+	bool countdown_over;               /* the minority shutdown countdown expired in a dry run */
+	bool running;                      /* startup has completed */
+	bool closed;                       /* closing of all components has begun */
+	bool stopping_now;                 /* shutdown has been requested */
+	unsigned stop_waits;               /* polls for running evaluations during shutdown */
 
-	bool lost_disk;                 /* marked so in its directory: it waits to be admitted */
+	bool lost_disk;                 /* has a lost-disk marker and awaits admission */
 	bool reset;                     /* restart as a new, empty incarnation when stopped */
-	char reset_why[ALARM_TEXT_MAX]; /* what made that necessary */
+	char reset_why[ALARM_TEXT_MAX]; /* why the reset is needed */
 	int exit_code;
 };
 
-/* clock.c: the real clocks and randomness */
+/* Return the monotonic time in microseconds (CLOCK_BOOTTIME). arg is unused. */
 int64_t node_now_us(void *arg);
+
+/* Return the wall-clock time in milliseconds since the Unix epoch. arg is unused. */
 int64_t node_wall_ms(void *arg);
+
+/* Return 64 random bits. arg is unused. */
 uint64_t node_random(void *arg);
-/* CPU time that this thread has used. */
+/* Return the CPU time used by the calling thread, in microseconds. */
 int64_t node_cpu_us(void);
 
-/* events.c: what happened, told to the log and the flight recorder */
-/* The cluster's state is newer than what this node takes: say so, with the remedy. */
+/* Log an error, including the fix, when the cluster's state version is newer than this node
+ * supports. */
 void node_refused(struct node *n);
 
+/* Log that the node is starting. */
 void node_log_start(struct node *n);
+
+/* Handle an event from the replica core and report it to the log and the flight recorder. arg is
+ * the node. */
 void node_on_core_event(void *arg, const struct core_event *ev);
-/* A member is not reached: what is missing, for who reads the log first. */
+/* Network callback: log that a member is still unreachable, and why. arg is the node. */
 void node_on_waiting(void *arg, const char *peer, const char *why);
 
-/* report.c: as core_ops has it */
+/* Fill in the status report that this node sends to the other members, and run the periodic data
+ * directory, MTU and HTTP checks. Callback for struct core_ops; arg is the node. */
 void node_report(void *arg, struct member_report *ret);
 
-/* node_links.c: the network, and what it tells the core. False: told to the log. */
+/* Open the Erlang distribution network and forward its events to the replica core. On failure, logs
+ * the error and returns false. */
 bool node_open_net(struct node *n);
 
-/* stop.c: leave in good order with this exit code */
+/* Begin a graceful shutdown that ends with exit_code, and log the reason. With EXIT_STOPPED, the
+ * node first waits briefly for running evaluations and transfers leadership. A second call skips
+ * the wait. */
 void node_stop(struct node *n, int exit_code, const char *why);
 
-/* functions.c: what the functions of api/ work on */
+/* Initialize n->api, the context on which the functions in src/api operate. */
 void node_open_functions(struct node *n);
 
-/* client_endpoint.c: the client channel, when there is to be one. False: told to the log. */
+/* Open the client channel if it is configured. On failure, logs the error and returns false. */
 bool node_open_clients(struct node *n);
 
-/* endpoints.c: control socket and calls of other nodes */
+/* Handle a command received on the control socket. id identifies the request for the reply; arg is
+ * the node. */
 void node_on_control(void *arg, uint64_t id, const char *verb, const char *const *args,
                      size_t n_args);
+
+/* Handle a remote procedure call from another Erlang node. arg is the node. */
 void node_on_call(void *arg, const struct net_call *call);
 
 #endif

@@ -8,8 +8,8 @@
 #include "store/limits.h"
 #include "store/store.h"
 
-/* Limits of single things: how much of them is used differs from one to the next. 0: the state's
- * own limit for a text. */
+/* Per-object limits, which have no single usage value. A limit of 0 stands for the store's maximum
+ * value size. */
 static const struct {
 	const char *name;
 	double limit;
@@ -23,7 +23,7 @@ static const struct {
     {"event_bytes", 0, RESULT_EVENT_LIMIT},
 };
 
-/* A list being filled. */
+/* Output array and the number of entries filled so far. */
 struct limits {
 	struct metrics_limit *list;
 	size_t n;
@@ -35,7 +35,8 @@ static void put(struct limits *l, const char *name, double in_use, double limit,
 	l->list[l->n++] = (struct metrics_limit){name, in_use, limit, (double)refusals};
 }
 
-/* Refused behind the log, as every member did, and before it, here. */
+/* Count the commands rejected with this result, either when applied from the log (as on every
+ * member) or locally before they were proposed. */
 static uint64_t refused(const struct node *n, enum store_result how)
 {
 	return store_answered(core_store(n->core), how) + n->metrics.too_large[how];

@@ -1,5 +1,4 @@
-/* The limits that clients can hit: how much of each is used, and what was refused because of it
- * since the node started, behind the log or before it. For metrics and status. */
+/* Reports the resource limits that clients can reach, for metrics and status output. */
 #ifndef NODE_NODE_LIMITS_H
 #define NODE_NODE_LIMITS_H
 
@@ -9,7 +8,9 @@
 
 struct node;
 
-/* Fill in all of them; returns how many. */
+/* Fill ret with each client-facing limit, its current usage (NAN if not tracked) and the number of
+ * requests it has rejected since startup, before or after replication. Returns the number of
+ * entries. */
 size_t node_limits(struct node *n, struct metrics_limit ret[METRICS_LIMITS_MAX]);
 
 #endif

@@ -1,4 +1,4 @@
-/* The node's network, and what becomes of the links to members: told to the core. */
+/* Opens the node's Erlang distribution network and forwards link events to the replica core. */
 #include <stdlib.h>
 #include <string.h>
 

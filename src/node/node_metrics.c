@@ -4,9 +4,9 @@
 
 #include "node/node_internal.h"
 
-enum { SYNC_LOOK_US = 10000 }; /* between looks at how far the members are, after a heal */
+enum { SYNC_LOOK_US = 10000 }; /* catch-up polling after a partition heals */
 
-/* The node's own sample, fresh. */
+/* Refresh the node's cached status sample and return the cluster status. */
 static const struct cluster_status *sample(struct node *n)
 {
 	core_status(n->core, &n->seen.cluster, &n->seen.raft);
@@ -22,7 +22,8 @@ static const struct member_status *find_member(const struct cluster_status *c, c
 	return NULL;
 }
 
-/* Since that member's last word; 0: it is not known, or this node. */
+/* Return the time since the last message from the named member, or 0 if that is unknown or the
+ * member is this node. */
 static int64_t silence_us(const struct cluster_status *c, const char *name)
 {
 	const struct member_status *m = find_member(c, name);
@@ -30,8 +31,8 @@ static int64_t silence_us(const struct cluster_status *c, const char *name)
 	return m == NULL || m->self || m->silent_us < 0 ? 0 : m->silent_us;
 }
 
-/* Since so many voters as are needed, this node among them, were last heard: the silence of the
- * most silent of the others that it takes. */
+/* Return the time since this node last had contact with a quorum: the longest idle time among the
+ * most recently active voters that form a quorum with it. */
 static int64_t majority_silence_us(const struct cluster_status *c)
 {
 	int64_t silent_us[MEMBERS_MAX];
@@ -75,7 +76,7 @@ static void on_member(struct node *n, const struct core_event *ev)
 	const struct cluster_status *c = sample(n);
 	const struct member_status *m = find_member(c, ev->peer);
 
-	/* Who is none, or no longer, is not missed. */
+	/* Non-members and removed members do not count as unreachable. */
 	if (m != NULL && m->member)
 		metrics_member(&n->metrics, node_now_us(NULL), ev->peer, ev->up,
 		               m->silent_us < 0 ? 0 : m->silent_us, n->seen.raft.commit);
@@ -126,7 +127,7 @@ static void note_election(struct node *n, int64_t now_us)
 	metrics_elected(&n->metrics, now_us, raft, silent_us);
 }
 
-/* How far are the members that came back? */
+/* After a partition heals, track catch-up by the lowest applied index of any member. */
 static void note_sync(struct node *n, int64_t now_us)
 {
 	uint64_t applied = UINT64_MAX;

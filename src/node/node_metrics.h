@@ -1,4 +1,4 @@
-/* What happens in a running node, told to its metrics. */
+/* Updates and renders the metrics of a running node. */
 #ifndef NODE_NODE_METRICS_H
 #define NODE_NODE_METRICS_H
 
@@ -12,15 +12,19 @@
 struct core_event;
 struct node;
 
-/* An event of the core, before anybody else hears of it. */
+/* Update the metrics for a replica core event. Call this before any other handler sees the
+ * event. */
 void node_metrics_event(struct node *n, const struct core_event *ev);
-/* A turn of the loop ended, which began at began_us. */
+/* Update the metrics at the end of an event loop iteration that began at start_us (monotonic
+ * time). */
 void node_metrics_turn(struct node *n, int64_t began_us);
 
-/* Entries became durable, after so long. */
+/* Record the latency of a durable Raft log write in the disk write histogram. arg is the node. */
 void node_metrics_written(void *arg, int64_t us);
 
-/* Everything as text; see metrics_render(). */
+/* Collect the node's current metrics and append those that match pattern to b, in the given
+ * exposition format; see metrics_render(). An allocation failure sets the buffer's status to
+ * ST_NOMEM. */
 void node_metrics_text(struct node *n, enum exposition_format format, const char *pattern,
                        struct buf *b);
 

@@ -36,7 +36,7 @@ static void path_of(const char *data_dir, const char *name, char ret[PATH_BYTES]
 	(void)snprintf(ret, PATH_BYTES, "%s/%s", data_dir, name);
 }
 
-/* What is not there need not be moved. */
+/* Rename an entry within data_dir. A missing source is not an error. */
 static enum status rename_in(const char *data_dir, const char *from, const char *to)
 {
 	char source[PATH_BYTES];
@@ -68,7 +68,7 @@ enum status rescue_set_aside(const char *data_dir, char ret_name[ASIDE_NAME_MAX]
 
 #define LOST_FILE "lost-disk"
 
-/* That it is there counts; what it says is for people. */
+/* Only the marker's existence matters. Its content is for operators. */
 enum status rescue_mark_lost(const char *data_dir, const char *why)
 {
 	char text[ALARM_TEXT_MAX + 1];
@@ -124,7 +124,7 @@ enum status rescue_look(const char *data_dir, struct store *s, struct rescue *re
 	return ST_OK;
 }
 
-/* What was written is there, all of it. */
+/* Read the new log back and verify that it reproduces store s and has exactly one member. */
 static enum status prove(const char *dir, const struct store *s, char why[OFFLINE_WHY_MAX])
 {
 	struct offline_log log;
@@ -154,7 +154,7 @@ static void describe(const struct rescue_plan *plan, struct identity *id)
 	id->regrowing = true;
 }
 
-/* --- Taking the old one's place ------------------------------------------------------ */
+/* --- Staging and installing the new data ----------------------------------------------------- */
 
 #define FRESH "rescue.new"
 #define READY "rescue.ready-"
@@ -167,7 +167,8 @@ static bool exists(const char *data_dir, const char *name)
 	return access(path, F_OK) == 0;
 }
 
-/* The highest stamp behind this prefix in the names of a directory. */
+/* Find the highest timestamp among the entries of data_dir named PREFIX<timestamp>. Returns false
+ * if there is none. */
 static bool newest_stamp(const char *data_dir, const char *prefix, long long *ret)
 {
 	const struct dirent *entry;
@@ -197,7 +198,8 @@ bool rescue_is_decided(const char *data_dir)
 	return newest_stamp(data_dir, READY, &stamp);
 }
 
-/* Set aside what is in the place, and put there what is ready; done when nothing is ready. */
+/* Archive the named entry of data_dir and move its replacement in from the ready directory. Does
+ * nothing if the replacement has already been moved. */
 static enum status move_in(const char *data_dir, const char *ready, const char *what,
                            long long stamp)
 {
@@ -238,7 +240,8 @@ static enum status finish_rescue(const char *data_dir, long long stamp, char why
 	           : refuse(why, st, "%s cannot be put in its place: %s", path, strerror(errno));
 }
 
-/* The log is aside, and its identity is still here: the same stamp is for both. */
+/* Detect an interrupted archive operation, in which the log was renamed but the identity was not.
+ * *ret_stamp receives the log's timestamp, which the identity must share. */
 static bool is_half_aside(const char *data_dir, long long *ret_stamp)
 {
 	char name[ASIDE_NAME_MAX];
@@ -279,7 +282,7 @@ enum status rescue_finish(const char *data_dir, char ret_aside[ASIDE_NAME_MAX],
 	return ST_OK;
 }
 
-/* Of an attempt that was interrupted before it was decided. */
+/* Remove the staging directory of a recovery that was interrupted before it committed. */
 static enum status remove_fresh(const char *data_dir)
 {
 	static const char *const parts[] = {FRESH "/raft", FRESH "/raft.look"};
@@ -301,7 +304,8 @@ static enum status remove_fresh(const char *data_dir)
 	return rmdir(path) == 0 || errno == ENOENT ? ST_OK : ST_IO;
 }
 
-/* Log and identity, whole and durable, under a name that means nothing yet. */
+/* Durably write the new log and identity to the staging directory, where they have no effect until
+ * committed. */
 static enum status write_fresh(const char *data_dir, struct store *s,
                                const struct rescue_plan *plan, const struct identity *id,
                                char why[OFFLINE_WHY_MAX])
@@ -360,7 +364,7 @@ enum status rescue_found(const char *data_dir, struct store *s, const struct res
 	if (st == ST_OK)
 		st = decide(data_dir, why);
 	else if (remove_fresh(data_dir) != ST_OK)
-		return st; /* removed by the next attempt */
+		return st; /* the next attempt removes the staging directory */
 	if (st == ST_OK)
 		st = rescue_finish(data_dir, ret_aside, why);
 	if (st == ST_OK)

@@ -1,11 +1,13 @@
-/* A data directory whose node is stopped: set aside, looked at, and founded anew.
+/* Offline recovery: inspect or archive a stopped node's data, or bootstrap a new cluster from it.
  *
- * Nothing is ever deleted or changed in place. What a node leaves behind is renamed to
- * raft.aside-STAMP and identity.aside-STAMP in the same directory. What takes its place, a log and
- * an identity, is written to rescue.new and read back; then one rename, to rescue.ready-STAMP,
- * decides. Before it the directory is as it was, behind it the rest is done by whoever comes
- * next: the command, the command again, or the node's start. So a crash leaves the old or the new,
- * never some of both. The caller holds the directory's lock (os/lockfile.h). */
+ * Existing data is never deleted or modified in place. It is archived by renaming it to
+ * raft.aside-STAMP and identity.aside-STAMP in the same directory. The new log and identity are
+ * staged in rescue.new and read back for verification. Renaming that directory to
+ * rescue.ready-STAMP is the commit point. Until then the old data is untouched; afterwards, the
+ * remaining steps are completed by the same command, a rerun of it, or the next node startup. A
+ * crash therefore leaves either the old data or the new, never a mixture.
+ *
+ * The caller must hold the data directory's lock (os/lockfile.h). */
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 
@@ -21,47 +23,58 @@ struct store;
 
 enum { ASIDE_NAME_MAX = 48 };
 
-/* Finish what a crash interrupted: a rescue that was decided, or a setting aside. aside: the log's
- * directory of before, "" when there was none. ST_NOT_FOUND: there is nothing to finish. ST_IO. */
+/* Complete a committed recovery, or an archive operation, that a crash interrupted. ret_archive
+ * receives the name of the archived log directory, or "" if there was no log. Returns ST_NOT_FOUND
+ * if nothing is pending, or ST_IO with a message in errmsg. */
 CHECKED enum status rescue_finish(const char *data_dir, char ret_aside[ASIDE_NAME_MAX],
                                   char why[OFFLINE_WHY_MAX]);
-/* True when rescue_finish() would have to finish a rescue. */
+/* Return true if data_dir holds a recovery that is committed but that recovery_finish() has yet to
+ * install. */
 bool rescue_is_decided(const char *data_dir);
 
-/* Rename log and identity. name: of the log's directory now, without the path. ST_IO. */
+/* Archive the Raft log and the identity file by renaming them to NAME.aside-STAMP. ret_name
+ * receives the log directory's new name, relative to data_dir. Returns ST_IO on failure. */
 CHECKED enum status rescue_set_aside(const char *data_dir, char ret_name[ASIDE_NAME_MAX]);
 
-/* This node was more than empty, and its data is set aside: until it belongs to a cluster again
- * it founds none. A file in the data directory says so, and why. */
+/* Durably write the lost-disk marker file, containing reason. The marker records that this node
+ * once had data, which is now archived, so it must not bootstrap a cluster. It stays until the node
+ * is a member again. */
 CHECKED enum status rescue_mark_lost(const char *data_dir, const char *why);
+
+/* Return true if data_dir contains the lost-disk marker, which forbids bootstrapping a cluster. */
 bool rescue_is_lost(const char *data_dir);
+
+/* Remove the lost-disk marker from data_dir once the node is a member again. Ignores errors. */
 void rescue_unmark_lost(const char *data_dir);
 
-/* What a stopped node has. */
+/* The identity and Raft log summary read from a stopped node's data directory. */
 struct rescue {
 	struct identity identity;
 	struct offline_log log;
-	char name[NODE_NAME_MAX]; /* its own, as the log's configuration has it; "": not in it */
+	char name[NODE_NAME_MAX]; /* node name in the Raft configuration, or "" if absent */
 };
 
-/* Read identity and log; every entry is applied to s, which is new. why: what is wrong with
- * which file. */
+/* Read a stopped node's identity and Raft log into *ret, applying every entry to the empty store s.
+ * Returns ST_NOT_FOUND if the node belongs to no cluster. On failure, errmsg names the file and the
+ * problem. */
 CHECKED enum status rescue_look(const char *data_dir, struct store *s, struct rescue *ret,
                                 char why[OFFLINE_WHY_MAX]);
 
-/* A new cluster with one member, out of a state. */
+/* Parameters for bootstrapping a new single-member cluster from a recovered store. */
 struct rescue_plan {
-	const char *name;        /* of its only member */
-	uint32_t promise_max_ms; /* longest promise that it will ever allow */
-	uint64_t term;           /* its log begins in this one */
-	uint64_t index;          /* and at this index, behind all commands in the state */
-	uint64_t parent_id;      /* the cluster that the state comes from */
-	uint64_t parent_index;   /* last index taken over */
+	const char *name;        /* node name of the only member */
+	uint32_t promise_max_ms; /* longest lease promise it will ever allow */
+	uint64_t term;           /* first term of the new log */
+	uint64_t index;          /* first log index, after all commands in the store */
+	uint64_t parent_id;      /* ID of the cluster that the store came from */
+	uint64_t parent_index;   /* last log index inherited from that cluster */
 };
 
-/* Write the new log, read it back, set what is there aside, and put the new one in its place.
- * aside: "" when there was nothing. ST_OK: the next start of the node is that of the new
- * cluster. */
+/* Bootstrap a new single-member cluster from store s: write and verify a new log, archive the
+ * existing data, and install the new log. The node's next startup runs the new cluster.
+ *
+ * *ret receives the new identity, and ret_archive the name of the archived log directory, or "" if
+ * there was none. On failure, errmsg describes the error. No earlier recovery may be pending. */
 CHECKED enum status rescue_found(const char *data_dir, struct store *s,
                                  const struct rescue_plan *plan, struct identity *ret,
                                  char ret_aside[ASIDE_NAME_MAX], char why[OFFLINE_WHY_MAX]);

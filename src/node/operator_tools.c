@@ -1,5 +1,5 @@
-/* Tools with which an agent follows the runbooks: commands of this host's erlmcp-admin, as
- * programs. */
+/* MCP admin tools that let an agent follow the runbooks. Each one runs the local erlmcp-admin or
+ * erlmcp executable through the command provider. */
 #include "node/operator_tools.h"
 
 #include <limits.h>
@@ -25,8 +25,8 @@ enum { WORDS = 4 };
 static const struct tool {
 	const char *name;
 	const char *description;
-	const char *arguments; /* properties of a schema; all are required */
-	const char *program;   /* beside the node's */
+	const char *arguments; /* JSON Schema properties, all required */
+	const char *program;   /* in the same directory as the node's executable */
 	const char *words[WORDS];
 	bool changes;
 } tools[] = {
@@ -64,7 +64,7 @@ static const struct tool {
      true},
 };
 
-/* The program beside the one that runs; to be released. */
+/* Return the path of program in the running executable's directory, as a new JSON reference. */
 static json_t *beside(const char *program)
 {
 	char path[PATH_MAX] = "";
@@ -74,7 +74,8 @@ static json_t *beside(const char *program)
 	return json_sprintf("%.*s%s", slash == NULL ? 0 : (int)(slash - path) + 1, path, program);
 }
 
-/* All that a command needs to find this node and, with its cookie, the others. */
+/* Build the environment that a command needs to connect to this node and, with the cookie, to its
+ * peers. */
 static json_t *environment(const struct node_config *c)
 {
 	return json_pack("{s:s, s:s, s:s, s:o}", "ERLMCP_DATA_DIR", c->data_dir, "ERLMCP_NODE_NAME",
@@ -95,7 +96,7 @@ static json_t *schema(const struct tool *t)
 	                 "required", required, "additionalProperties", false);
 }
 
-/* As an entry of `mcp_file` has it. */
+/* Build a tool definition in the format of `mcp_tools_file`. */
 static json_t *entry(const struct tool *t, const struct node_config *c)
 {
 	json_t *command = json_pack("[o]", beside(t->program));

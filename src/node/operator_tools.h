@@ -5,7 +5,8 @@
 
 struct node;
 
-/* Add those that its configuration allows to what MCP clients find. ST_NOMEM. */
+/* Add the admin tools that the node's configuration enables to its MCP catalog. Returns ST_NOMEM on
+ * failure, with a message in errmsg. */
 CHECKED enum status operator_tools_add(const struct node *n, char why[PROGRAMS_WHY_MAX]);
 
 #endif

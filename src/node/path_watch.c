@@ -6,8 +6,8 @@
 #include "node/node_internal.h"
 
 enum {
-	TIMES = 2,           /* connections in turn: a loss of many packets is none of size */
-	QUIET_US = 60000000, /* without a new case: somebody mended it, or sends nothing large */
+	TIMES = 2,           /* connections; a single one may be ordinary packet loss */
+	QUIET_US = 60000000, /* no loss for this long: fixed, or no large packets sent */
 };
 
 static size_t place_of(struct path_watch *w, const char *peer)

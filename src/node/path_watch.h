@@ -1,7 +1,7 @@
-/* Alarm about members to whom large packets do not get through.
+/* Raises an alarm for a path MTU black hole between this node and a member.
  *
- * A tunnel that carries less than the hosts send, and does not say so: members connect, stall at
- * the first large message, are lost, and connect again. */
+ * If a tunnel silently drops packets that exceed its MTU, members connect, stall on the first large
+ * message, time out and reconnect. */
 #ifndef NODE_PATH_WATCH_H
 #define NODE_PATH_WATCH_H
 
@@ -12,18 +12,21 @@
 
 struct node;
 
+/* Per-peer count of connections that lost large packets, used to detect MTU black holes. */
 struct path_watch {
 	size_t n;
 	struct {
 		char peer[NODE_NAME_MAX];
-		int64_t seen_us; /* the last time */
-		unsigned times;  /* since it was first seen, or the alarm ended */
+		int64_t seen_us; /* time of the latest loss */
+		unsigned times;  /* losses since the last quiet period */
 	} peers[MEMBERS_MAX];
 };
 
-/* As net_ops has it. */
+/* Record that a connection to peer lost packets of the given size while small ones got through. The
+ * second occurrence raises ALARM_LARGE_LOST. Callback for struct net_ops; arg is the node. */
 void path_watch_lost(void *arg, const char *peer, unsigned bytes);
-/* Once a second: is it over? */
+/* Clear the MTU alarm of each peer that has lost no large packets for a minute. Call once per
+ * second with the monotonic time. */
 void path_watch_look(struct node *n, int64_t now_us);
 
 #endif

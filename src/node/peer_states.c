@@ -5,7 +5,7 @@
 
 #include "node/node_internal.h"
 
-/* What is known of this peer; NULL: there are too many. */
+/* Return the entry for member m, adding it if necessary, or NULL if the table is full. */
 static struct peer_state *state_of(struct peer_states *p, const struct member_status *m)
 {
 	struct peer_state *one = p->peers;

@@ -1,5 +1,5 @@
-/* What the others say of their state, for the flight recorder: when one of them cannot be asked any
- * more, the story of all has at least what was seen of it. */
+/* Writes the states that peers report to the flight recorder, so that the cluster timeline covers a
+ * peer even if it can no longer be queried. */
 #ifndef NODE_PEER_STATES_H
 #define NODE_PEER_STATES_H
 
@@ -10,6 +10,7 @@
 
 enum { PEER_STATES_LOOK_US = 100000 };
 
+/* The cluster state last written to the flight recorder for each peer. */
 struct peer_states {
 	int64_t looked_us;
 	size_t n;
@@ -21,7 +22,8 @@ struct peer_states {
 
 struct node;
 
-/* A turn of the loop ended: record who changed since the last look. */
+/* Write a flight recorder event for each reachable peer whose state has changed, and check commit
+ * progress. Call after each event loop iteration; it runs at most once per PEER_STATES_POLL_US. */
 void node_record_peers(struct node *n, int64_t now_us);
 
 #endif

@@ -4,7 +4,7 @@
 
 void recent_lines_init(struct recent_lines *r)
 {
-	/* Room for what is too much by one line, whatever its length. */
+	/* Allow twice the limit, because the buffer is trimmed only after an append. */
 	buf_init(&r->text, 2 * (size_t)RECENT_LINES_BYTES);
 	r->next = 1;
 }
@@ -23,7 +23,7 @@ static uint64_t count(const char *text, size_t len)
 	return n;
 }
 
-/* Behind the n-th line end from the back. */
+/* Return the offset at which the last n lines of text begin. */
 static size_t last_lines(const char *text, size_t len, uint64_t n)
 {
 	while (len > 0 && (text[len - 1] != '\n' || n-- > 0))
@@ -31,7 +31,8 @@ static size_t last_lines(const char *text, size_t len, uint64_t n)
 	return len;
 }
 
-/* Down to half of the room, so that this is seldom done. */
+/* Discard the oldest lines until the buffer is at most half full, so that trimming is
+ * infrequent. */
 static void forget_oldest(struct recent_lines *r)
 {
 	const char *text = (const char *)r->text.base;
@@ -55,7 +56,7 @@ void recent_lines_add(struct recent_lines *r, const void *lines, size_t len)
 	}
 	buf_bytes(&r->text, text, len);
 	if (buf_status(&r->text) != ST_OK)
-		buf_reset(&r->text); /* no memory: they are on the disk all the same */
+		buf_reset(&r->text); /* out of memory; the lines still go to disk */
 	else if (r->text.len > RECENT_LINES_BYTES)
 		forget_oldest(r);
 }

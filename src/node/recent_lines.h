@@ -1,5 +1,5 @@
-/* The newest lines of the flight recorder, in memory: who looks at the live page wants them at
- * once, whatever the disk does. Lines are numbered from 1 on. */
+/* Keeps the newest flight recorder lines in memory, so that the dashboard can show them even if the
+ * disk is slow or stalled. */
 #ifndef NODE_RECENT_LINES_H
 #define NODE_RECENT_LINES_H
 
@@ -7,20 +7,24 @@
 
 #include "base/buf.h"
 
-enum { RECENT_LINES_BYTES = 128 << 10 }; /* some 500 events: hours, or a bad minute */
+enum { RECENT_LINES_BYTES = 128 << 10 }; /* about 500 events */
 
+/* Bounded buffer of the most recent flight recorder lines, which are numbered from 1. */
 struct recent_lines {
 	struct buf text;
-	uint64_t next; /* number that the next line gets */
+	uint64_t next; /* sequence number of the next line */
 };
 
-/* close works on a zeroed one. */
+/* Initialize an empty line buffer. Release it with recent_lines_close(). */
 void recent_lines_init(struct recent_lines *r);
+
+/* Free the buffered lines. Safe to call on a zeroed struct. */
 void recent_lines_close(struct recent_lines *r);
 
-/* Copies whole lines, and forgets the oldest ones when there are too many. */
+/* Append a copy of len bytes of newline-terminated lines. The oldest lines are discarded when the
+ * buffer exceeds RECENT_LINES_BYTES. */
 void recent_lines_add(struct recent_lines *r, const void *lines, size_t len);
-/* Append those from this number on, as far as they are still known. */
+/* Append to ret the lines still in the buffer whose sequence number is at least from_seq. */
 void recent_lines_put(const struct recent_lines *r, uint64_t from, struct buf *ret);
 
 #endif

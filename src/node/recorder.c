@@ -15,13 +15,13 @@
 enum { RECORDER_PATH_MAX = 1100, RECORDER_LINE_MAX = 8192 };
 
 struct recorder {
-	int fd;                           /* of the newer file */
-	off_t size;                       /* of the newer file */
-	char path[RECORDER_PATH_MAX];     /* newer file */
-	char old_path[RECORDER_PATH_MAX]; /* older file */
+	int fd;                           /* current file */
+	off_t size;                       /* bytes in the current file */
+	char path[RECORDER_PATH_MAX];     /* current file */
+	char old_path[RECORDER_PATH_MAX]; /* previous file */
 	struct buf line;                  /* the event being built */
 	struct recent_lines recent;
-	struct write_behind *behind; /* its thread has fd and size */
+	struct write_behind *behind; /* its thread owns fd and size */
 };
 
 static enum status open_file(struct recorder *r)
@@ -36,13 +36,14 @@ static enum status open_file(struct recorder *r)
 static void rotate(struct recorder *r)
 {
 	(void)close(r->fd);
-	/* Whatever fails here, recording goes on in the file that can be opened. */
+	/* If the rename fails, recording continues in the current file. */
 	(void)rename(r->path, r->old_path);
 	if (open_file(r) != ST_OK)
 		r->fd = -1;
 }
 
-/* One write: a full disk loses events, never the node. */
+/* Write one line on the writer thread, without retrying. A full disk loses events but must not stop
+ * the node. */
 static void put(void *arg, const void *line, size_t len)
 {
 	struct recorder *r = arg;
@@ -54,7 +55,7 @@ static void put(void *arg, const void *line, size_t len)
 		rotate(r);
 }
 
-/* What an earlier process recorded belongs to the story, too. */
+/* Load the events of earlier runs into the in-memory buffer. */
 static void recall(struct recorder *r, const char *dir)
 {
 	struct buf text;
@@ -136,7 +137,7 @@ void recorder_end(struct recorder *r)
 		return;
 	recent_lines_add(&r->recent, r->line.base, r->line.len);
 	if (write_behind_put(r->behind, r->line.base, r->line.len) != ST_OK)
-		return; /* as on a full disk */
+		return; /* drop the event, as if the disk were full */
 }
 
 uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret)
@@ -147,9 +148,9 @@ uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *re
 	return r->recent.next;
 }
 
-/* --- Reading ------------------------------------------------------------------------- */
+/* --- Reading --------------------------------------------------------------------------------- */
 
-/* The wall clock of a line; -1: it was cut short by a crash. */
+/* Return the wall_ms field of a line, or -1 if a crash truncated the line. */
 static int64_t wall_of(const char *line, size_t len)
 {
 	static const char key[] = "\"wall_ms\":";
@@ -158,7 +159,8 @@ static int64_t wall_of(const char *line, size_t len)
 	return at == NULL || line[len - 1] != '}' ? -1 : strtoll(at + sizeof key - 1, NULL, 10);
 }
 
-/* Takes the file; NULL: errno says why there is none. */
+/* Append the events of f at or after since_ms to ret, then close f. If f is NULL, return the status
+ * for errno. */
 static enum status read_file(FILE *f, int64_t since_ms, struct buf *ret)
 {
 	enum status st = ST_OK;

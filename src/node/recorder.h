@@ -1,8 +1,9 @@
-/* The flight recorder: a bounded on-disk ring of what this node decided and why.
+/* Flight recorder: a bounded on-disk log of this node's decisions and their reasons.
  *
- * One JSON object a line. Two files take turns: when the newer one is full, the older one is
- * replaced. Lines carry CLOCK_BOOTTIME (boot_us: orders events of one host exactly) and the
- * wall clock (wall_ms). Format: doc/protocol/flight-recorder.md. */
+ * Each line is one JSON object. There are two files: when the current one is full, it replaces the
+ * older one. Each line carries CLOCK_BOOTTIME (boot_us), which orders the events of one host
+ * exactly, and the wall-clock time (wall_ms). See doc/protocol/flight-recorder.md for the
+ * format. */
 #ifndef NODE_RECORDER_H
 #define NODE_RECORDER_H
 
@@ -12,32 +13,44 @@
 #include "base/buf.h"
 #include "base/status.h"
 
-enum { RECORDER_FILE_MAX = 1 << 20 }; /* two of them: about 10,000 events */
+enum { RECORDER_FILE_MAX = 1 << 20 }; /* bytes; the two files hold about 10,000 events */
 
 struct recorder;
 
-/* Open dir/flight.log, continuing it. ST_IO: cannot be written; ST_NOMEM. */
+/* Open the flight recorder, appending to dir/flight.log. Returns ST_IO if the file is not writable,
+ * ST_LIMIT if the path is too long, or ST_NOMEM. */
 CHECKED enum status recorder_open(const char *dir, struct recorder **ret);
+
+/* Wait for queued events to be written, then close and free the recorder. r may be NULL. */
 void recorder_close(struct recorder *r);
 
-/* Start an event; further fields follow; recorder_end() writes it in one piece. A NULL
- * recorder records nothing. Not synced: a crash of the machine may lose the last events. */
+/* Begin a flight recorder event with the given name, CLOCK_BOOTTIME and Unix timestamps. Add fields
+ * with recorder_add_string() and recorder_add_int(), then call recorder_end(). Does nothing if r is
+ * NULL. */
 void recorder_begin(struct recorder *r, const char *event, int64_t boot_us, int64_t wall_ms);
+
+/* Add a string field to the event started by recorder_begin(). r may be NULL. */
 void recorder_text(struct recorder *r, const char *key, const char *value);
+
+/* Add an integer field to the event started by recorder_begin(). r may be NULL. */
 void recorder_int(struct recorder *r, const char *key, int64_t value);
+
+/* Finish the current event and queue it as a single write. The file is not synced, so a machine
+ * crash may lose the latest events. r may be NULL. */
 void recorder_end(struct recorder *r);
 
-/* Append the newest lines, from memory: those from this number on. Returns the number of the next
- * one, so that nobody needs a line twice; of a NULL recorder 1. */
+/* Append to ret the in-memory event lines whose sequence number is at least from_seq. Returns the
+ * from_seq to pass next time, or 1 if r is NULL. */
 uint64_t recorder_recent(const struct recorder *r, uint64_t from, struct buf *ret);
 
-/* Append the recorded lines, oldest first, whose wall clock is at least since_ms; a last line that
- * a crash cut short is left out. Reads what is on disk, so that a restart loses nothing.
- * ST_NOT_FOUND: no recorder there; ST_IO; ST_LIMIT: larger than the buffer may be. */
+/* Read the flight recorder files in dir and append to ret the events at or after since_ms (Unix
+ * time), oldest first, including those of earlier runs. A line truncated by a crash is skipped.
+ * Returns ST_NOT_FOUND if dir has no flight.log, ST_LIMIT if ret is full, or ST_IO. */
 CHECKED enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret);
 
-/* Append from memory what was recorded after the last of these lines: a disk that hangs, is full
- * or is gone does not have it. ST_IO, ST_LIMIT: as above. */
+/* Extend lines, the output of recorder_read(), with newer events that exist only in memory because
+ * the disk is stalled, full or missing. Events before since_ms (Unix time) are skipped. Returns
+ * ST_LIMIT if lines is full, or ST_IO. */
 CHECKED enum status recorder_complete(const struct recorder *r, int64_t since_ms,
                                       struct buf *lines);
 

@@ -1,4 +1,4 @@
-/* What this node tells the other members of itself. */
+/* Builds the status report that this node sends to the other members. */
 #include <stdio.h>
 
 #include "node/node_internal.h"

@@ -1,4 +1,5 @@
-/* The paths of the HTTP port. Alone in its file, so that a program may have others. */
+/* The HTTP routing table. It has its own file so that another executable can link a different
+ * one. */
 #include "node/routes.h"
 #include "dashboard/dashboard.h"
 #include "frontend/probes.h"

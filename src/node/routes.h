@@ -4,7 +4,7 @@
 
 #include "frontend/frontend.h"
 
-/* The last entry has a NULL path. */
+/* The node's HTTP routing table, terminated by an entry with a NULL path. */
 extern const struct route node_routes[];
 
 #endif

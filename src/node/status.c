@@ -9,7 +9,7 @@
 #include "replica/core_consistency.h"
 #include "store/store.h"
 
-/* Both are too large for comfort on a stack. */
+/* Working data for one status request, heap-allocated because of its size. */
 struct sample {
 	struct cluster_status cluster;
 	struct raft_view raft;
@@ -17,8 +17,9 @@ struct sample {
 	struct metrics_limit limits[METRICS_LIMITS_MAX];
 };
 
-/* Before the founding the setting is held against the expected members, afterwards against the
- * voters: a smaller one has no effect, a larger one makes this node stricter than it must be. */
+/* Write a warning to ret and return true if ERLMCP_QUORUM_SIZE does not fit the cluster. It is
+ * compared with the expected members before bootstrap and with the voters afterwards. A smaller
+ * value has no effect; a larger one makes this node stricter than necessary. */
 static bool quorum_warning(const struct node *n, const struct sample *s, char *ret, size_t cap)
 {
 	const unsigned voters = (unsigned)s->raft.n_voters;

@@ -12,7 +12,7 @@
 #include "replica/core.h"
 #include "replica/core_consistency.h"
 
-enum { TEXT_MAX = 1024 }; /* alarms and reasons are sentences */
+enum { TEXT_MAX = 1024 }; /* fits an alarm or reason message */
 
 static json_t *hex(uint64_t v)
 {
@@ -27,7 +27,7 @@ static json_t *number(uint64_t v)
 	return json_integer((json_int_t)v);
 }
 
-/* Milliseconds, or null when the microseconds are negative (never, unknown). */
+/* Convert microseconds to JSON milliseconds. A negative value (never, or unknown) becomes null. */
 static json_t *ms_of(int64_t us)
 {
 	return us < 0 ? json_null() : json_real((double)us / 1000.0);
@@ -58,7 +58,8 @@ static const char *role_of(const struct member_status *m, const struct raft_view
 	return m->raft_id != 0 && raft_name(raft, m->raft_id) != NULL ? "learner" : "none";
 }
 
-/* The verdict and its numbers stand first and flat: scripts take them without a JSON parser. */
+/* Build the summary fields. They come first and are not nested, so that scripts can extract them
+ * without a JSON parser. */
 static json_t *verdict(const struct status_extra *x, const struct cluster_status *c,
                        const struct raft_view *raft)
 {
@@ -115,7 +116,7 @@ static json_t *member_alarms(const struct member_report *r, int64_t heard_wall_m
 	return list;
 }
 
-/* What it says of itself. null: it has said nothing. */
+/* Convert a member's latest status report to JSON, or return JSON null if it has sent none. */
 static json_t *said(const struct status_extra *x, const struct core_report *one)
 {
 	const struct member_report *r;
@@ -179,7 +180,7 @@ static json_t *edge(const struct status_extra *x, const struct cluster_status *c
                     size_t to)
 {
 	const struct edge_status *e = &c->edges[from][to];
-	/* A state that no report has ever changed is no older than this process. */
+	/* Cap the age at the uptime, for edges whose state no report has ever changed. */
 	const int64_t age_us = e->age_us < x->uptime_ms * 1000 ? e->age_us : x->uptime_ms * 1000;
 
 	return json_pack("{s:o, s:o, s:o, s:o}", "from", json_text(c->members[from].name), "to",
@@ -212,7 +213,7 @@ static void __attribute__((format(printf, 2, 3))) say(json_t *list, const char *
 	(void)json_array_append_new(list, json_text(s));
 }
 
-/* Where two sources of evidence contradict each other. */
+/* List contradictions between link state, heartbeats and membership, such as one-way partitions. */
 static json_t *disagreements(const struct cluster_status *c, const struct raft_view *raft)
 {
 	json_t *list = json_array();

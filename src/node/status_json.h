@@ -1,7 +1,7 @@
-/* The node's status as JSON: what erlmcp-admin, `erlmcp status`, scripts and health checks read.
+/* Renders the node's status as JSON for erlmcp-admin, `erlmcp status`, scripts and health checks.
  *
- * Version 1; documented in doc/reference/status-json.md. Times are milliseconds, a value that is
- * not known is null, numbers that may exceed 2^53 (raft ids, hashes) are hexadecimal text. */
+ * The format (version 1) is documented in doc/reference/status-json.md. Times are in milliseconds,
+ * unknown values are null, and numbers that may exceed 2^53 (Raft IDs, hashes) are hex strings. */
 #ifndef NODE_STATUS_JSON_H
 #define NODE_STATUS_JSON_H
 
@@ -19,42 +19,45 @@ struct metrics_limit;
 
 struct core_report;
 
+/* An active alarm as listed in the status output. The strings are borrowed. */
 struct status_alarm {
-	const char *word; /* alarm_word() */
+	const char *word; /* identifier from alarm_word() */
 	const char *text;
-	int64_t since_ms; /* milliseconds since the epoch */
+	int64_t since_ms; /* when it was raised (Unix time) */
 };
 
-/* What the cluster module and consensus do not know. */
+/* Inputs to status_json() beyond the cluster and Raft status. All pointers are borrowed. */
 struct status_extra {
 	const char *node; /* this node's name */
 	int64_t pid;
 	int64_t uptime_ms;
 	int64_t wall_ms;
 	int64_t now_us;      /* CLOCK_BOOTTIME, as in the cluster's status */
-	uint64_t cluster_id; /* 0: none yet */
+	uint64_t cluster_id; /* 0 until the node belongs to a cluster */
 	uint64_t store_index;
 	uint64_t store_digest;
 	uint64_t sessions;
-	bool force_shutdown;              /* a minority's countdown ends the process */
-	const char *warning;              /* about the quorum size; NULL: none */
-	const struct audit_totals *audit; /* comparisons with the others; NULL: not told */
-	const struct audit_sync *sync;    /* how far this node is; NULL: not told */
+	bool force_shutdown;              /* exit when the minority shutdown countdown expires */
+	const char *warning;              /* quorum size warning, or NULL */
+	const struct audit_totals *audit; /* consistency check totals, or NULL */
+	const struct audit_sync *sync;    /* this node's sync progress, or NULL */
 	const struct status_alarm *alarms;
 	size_t n_alarms;
-	const struct metrics_limit *limits; /* that clients can hit */
+	const struct metrics_limit *limits; /* client-facing resource limits */
 	size_t n_limits;
-	const struct upstream_figures *upstreams; /* MCP servers of others */
+	const struct upstream_figures *upstreams; /* per-upstream statistics */
 	size_t n_upstreams;
-	/* What each member says of itself, in the order of the cluster's status; NULL: nothing. */
+	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];
 };
 
-/* Append one JSON object and a line break: pure. ST_NOMEM ends as the buffer's status. */
+/* Append a node's status to b as one JSON object followed by a newline. Performs no I/O. An
+ * allocation failure sets the buffer's status to ST_NOMEM. */
 void status_json(const struct status_extra *x, const struct cluster_status *c,
                  const struct raft_view *raft, struct buf *b);
 
-/* The same of a running node. */
+/* Collect the current status of a running node and append it to b as one line of JSON. An
+ * allocation failure sets the buffer's status to ST_NOMEM. */
 void node_status_json(struct node *n, struct buf *b);
 
 #endif

@@ -1,5 +1,5 @@
-/* Leaving in good order: leadership is handed over, requests are answered, then everything is
- * closed, last opened first. A second request to stop, or too long a wait, closes at once. */
+/* Graceful shutdown: finish pending requests, transfer leadership, then close all components in
+ * reverse order of opening. A second stop request or a timeout closes them immediately. */
 #include <assert.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -10,9 +10,9 @@
 enum {
 	CLOSE_WAIT_S = 2,    /* a healthy backend closes in milliseconds */
 	HAND_OVER_MS = 1000, /* longer than a transfer between healthy members takes */
-	ANSWER_WAIT_MS = 10, /* between looks whether evaluations are still under way */
+	ANSWER_WAIT_MS = 10, /* interval between checks for running evaluations */
 	ANSWER_WAITS =
-	    50, /* `erlmcp eval "init:stop()."` prints ok; no loop in it stops the stop */
+	    50, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
 };
 
 static void nothing_left(void *arg)
@@ -20,15 +20,15 @@ static void nothing_left(void *arg)
 	(void)arg; /* memory is released after the loop has ended */
 }
 
-/* libraft's backend waits for a failed write when it is closed, and that never ends. Nothing is
- * lost by ending without it: nobody was answered since the failure. */
+/* SIGALRM handler. After a failed write, closing libraft's backend hangs forever. Exiting without
+ * it loses nothing, because no request has been acknowledged since the failure. */
 static void end_now(int number)
 {
 	(void)number;
 	_exit(EXIT_DISK);
 }
 
-/* This is as safe as a crash: acknowledged writes are on disk, and the guard process stops the
+/* This is as safe as a crash: acknowledged writes are on disk, and the watchdog process stops the
  * upstreams. A node that meant to restart in place reports failure so that it is restarted. */
 static void exit_without_cleanup(const struct node *n)
 {
@@ -50,7 +50,7 @@ static void close_all(struct node *n)
 	notify_close(n->manager);
 	n->manager = NULL;
 	if (n->storage != NULL)
-		storage_hold(n->storage, false); /* no turn will submit any more */
+		storage_hold(n->storage, false); /* no later iteration will submit writes */
 	if (n->core != NULL)
 		core_close(n->core, nothing_left, n);
 	(void)jobs_close(&n->jobs);
@@ -74,7 +74,8 @@ static void close_soon(struct node *n, uint64_t after_ms)
 	loop_after(n->loop, after_ms, on_close_time, n);
 }
 
-/* May be called from within consensus: everything is closed in a later turn of the loop. */
+/* This may be called from inside the consensus module, so defer closing to a later loop
+ * iteration. */
 static void handed_over(void *arg)
 {
 	close_soon(arg, 0);
@@ -109,9 +110,9 @@ void node_stop(struct node *n, int exit_code, const char *why)
 	recorder_int(n->recorder, "exit_code", exit_code);
 	recorder_end(n->recorder);
 	if (!n->running)
-		close_all(n); /* it never ran, so nothing is in the middle of anything */
+		close_all(n); /* never started, so nothing is in progress */
 	else if (exit_code != EXIT_STOPPED)
-		close_soon(n, 0); /* nobody to hand leadership to, or no trust in this node */
+		close_soon(n, 0); /* skip the transfer: no successor, or this node is faulty */
 	else
 		loop_after(n->loop, 0, on_stop_time, n);
 }

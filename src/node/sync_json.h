@@ -1,4 +1,4 @@
-/* How far all members are, as JSON for erlmcp-admin. Documented in doc/reference/sync.md. */
+/* Renders replication progress as JSON for erlmcp-admin. See doc/reference/sync.md. */
 #ifndef NODE_SYNC_JSON_H
 #define NODE_SYNC_JSON_H
 
@@ -6,7 +6,8 @@
 
 struct sync_report;
 
-/* Append one JSON object and a line break: pure. ST_NOMEM ends as the buffer's status. */
+/* Append the replication progress of all members to b as one JSON object followed by a newline.
+ * Performs no I/O. An allocation failure sets the buffer's status to ST_NOMEM. */
 void sync_json(const struct sync_report *r, struct buf *b);
 
 #endif

@@ -1,12 +1,12 @@
-/* An alarm when MCP servers of others cannot be started here: their clients fail, and nothing else
- * of the cluster shows it. */
+/* Raises an alarm when an upstream cannot be started on this node. Calls to it fail, but the
+ * cluster would otherwise appear healthy. */
 #include "node/upstream_watch.h"
 
 #include <stdio.h>
 
 #include "node/node_internal.h"
 
-enum { PATIENCE_MS = 10000 }; /* a crash, or a slow network, is mended by itself */
+enum { PATIENCE_MS = 10000 }; /* allows recovery from a crash or a slow network */
 
 void upstream_watch(struct node *n)
 {

@@ -3,7 +3,8 @@
 
 struct node;
 
-/* The figures of MCP servers of others are new: raise the alarm, or end it. */
+/* Raise ALARM_UPSTREAM if any upstream has been failing for at least 10 s, and clear it otherwise.
+ * Call after the node's upstream statistics are updated. */
 void upstream_watch(struct node *n);
 
 #endif

@@ -1,4 +1,4 @@
-/* MCP servers of others as JSON: in a node's status, and what `erlmcp-admin upstreams` reads. */
+/* Renders upstream statistics as JSON for the node status and `erlmcp-admin upstreams`. */
 #ifndef NODE_UPSTREAMS_JSON_H
 #define NODE_UPSTREAMS_JSON_H
 
@@ -6,7 +6,8 @@
 
 #include "metrics/upstream_stats.h"
 
-/* An array, to be released; NULL: no memory. Fields: doc/reference/status-json.md. */
+/* Return a JSON array with the statistics of n upstreams, or NULL if out of memory. The caller owns
+ * the reference. The fields are documented in doc/reference/status-json.md. */
 json_t *upstreams_json(const struct upstream_figures *all, size_t n);
 
 #endif

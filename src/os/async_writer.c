@@ -22,14 +22,15 @@ struct write_behind {
 	write_behind_cb *cb;
 	void *arg;
 	pthread_t thread;
-	pthread_mutex_t lock;   /* of all below */
-	pthread_cond_t changed; /* a piece came, all are written, or it shall end */
-	struct queue pieces;    /* the first one is being written */
-	size_t bytes;           /* of all of them */
+	pthread_mutex_t lock;   /* protects the fields below */
+	pthread_cond_t changed; /* signaled on enqueue, write completion and shutdown */
+	struct queue pieces;    /* the head stays queued while it is written */
+	size_t bytes;           /* total size of the queued items */
 	bool ending;
 };
 
-/* With the lock held, but for the write itself. */
+/* Write and remove the oldest item. The caller holds the lock, which is released during the
+ * write. */
 static void write_first(struct write_behind *w)
 {
 	struct piece *p = CONTAINER_OF(queue_front(&w->pieces), struct piece, link);
@@ -72,7 +73,7 @@ enum status write_behind_new(write_behind_cb *cb, void *arg, struct write_behind
 	                           .lock = PTHREAD_MUTEX_INITIALIZER,
 	                           .changed = PTHREAD_COND_INITIALIZER};
 	queue_init(&w->pieces);
-	/* Signals are for the loop's thread. */
+	/* Block all signals in the new thread; the event loop thread handles them. */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
 	rv = pthread_create(&w->thread, NULL, run, w);

@@ -1,9 +1,9 @@
-/* Writes that nobody has to wait for: lines of the log, of the flight recorder, what is known of
- * other members. A thread makes them, in order, so that a file system that is slow or frozen holds
- * up no heartbeat.
+/* Background writer for the log, the flight recorder and information about other members. A
+ * dedicated thread performs the writes in order, so a slow or frozen file system cannot delay
+ * heartbeats.
  *
- * Who hands a piece over waits for it a moment, unless older ones are still under way: on a sound
- * disk the last words of a process that is killed are in their file. */
+ * If no earlier write is pending, the caller waits briefly for its write to complete. With a
+ * healthy disk, the last messages of a killed process therefore reach the file. */
 #ifndef OS_ASYNC_WRITER_H
 #define OS_ASYNC_WRITER_H
 
@@ -12,23 +12,27 @@
 #include "base/status.h"
 
 enum {
-	WRITE_BEHIND_WAIT_MS = 2,         /* that moment: a tenth of a heartbeat interval */
-	WRITE_BEHIND_BYTES_MAX = 1 << 20, /* that wait: some 5,000 lines */
+	WRITE_BEHIND_WAIT_MS = 2,         /* longest wait for a write: 1/10 heartbeat interval */
+	WRITE_BEHIND_BYTES_MAX = 1 << 20, /* queue limit: about 5,000 lines */
 };
 
 struct write_behind;
 
-/* Writes one piece, in the thread; borrows it. It is aligned for any type. */
+/* Callback that writes one queued item on the writer thread. data is aligned for any type and is
+ * valid only during the call. */
 typedef void write_behind_cb(void *arg, const void *piece, size_t len);
 
-/* ST_NOMEM: there is no memory, or no thread. */
+/* Create a writer whose background thread calls cb for each queued item, in order. Returns ST_NOMEM
+ * if allocation or thread creation fails. */
 CHECKED enum status write_behind_new(write_behind_cb *cb, void *arg, struct write_behind **ret);
-/* Waits until all is written. NULL: none. */
+/* Wait for all queued items to be written, then stop the thread and free the writer. w may be
+ * NULL. */
 void write_behind_free(struct write_behind *w);
 
-/* Copies the piece. It is lost with ST_LIMIT (too much waits) and ST_NOMEM. */
+/* Queue a copy of data for writing. If the queue was empty, wait up to ASYNC_WRITER_WAIT_MS for the
+ * write. Returns ST_LIMIT if the queue is full, or ST_NOMEM; in both cases the data is dropped. */
 CHECKED enum status write_behind_put(struct write_behind *w, const void *piece, size_t len);
-/* Waits until all is written, however long that takes. */
+/* Block until all queued items have been written. There is no timeout. */
 void write_behind_flush(struct write_behind *w);
 
 #endif

@@ -94,7 +94,7 @@ enum status durable_sync_dir(const char *dir)
 enum status durable_replace(const char *path, mode_t mode, const void *bytes, size_t len)
 {
 	const char *name = strrchr(path, '/');
-	char other[PATH_MAX]; /* the temporary name, then the directory's */
+	char other[PATH_MAX]; /* the temporary path, later the directory path */
 	enum status st;
 
 	if (snprintf(other, sizeof other, "%s.tmp", path) >= (int)sizeof other) {
@@ -104,7 +104,7 @@ enum status durable_replace(const char *path, mode_t mode, const void *bytes, si
 	st = durable_store(other, path, mode, bytes, len);
 	if (st != ST_OK)
 		return st;
-	/* "file", "/file" and "dir/file" */
+	/* Derive the directory from any of "file", "/file" and "dir/file". */
 	(void)snprintf(other, sizeof other, "%.*s", name == NULL ? 1 : (int)(name - path) + 1,
 	               name == NULL ? "." : path);
 	return durable_sync_dir(other);

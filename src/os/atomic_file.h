@@ -1,9 +1,10 @@
-/* Files that a power cut leaves whole: with what they had before, or with all that is new.
+/* Atomic, durable file replacement: after a power failure, a file has either its old or its
+ * complete new content.
  *
- * Content is written under another name and synced; then it gets its name, and that is synced,
- * too. Whoever needs only some of these steps, because bytes come bit by bit or many names are
- * synced at once, finds them below. All of it waits for the disk. After a failure errno says what
- * the first call that failed had to say. */
+ * The content is written to a temporary file and synced, the file is renamed, and the directory is
+ * synced. The steps are also available separately, for callers that write incrementally or sync
+ * several renames at once. All of them block on disk I/O. On failure, errno is that of the first
+ * system call that failed. */
 #ifndef OS_ATOMIC_FILE_H
 #define OS_ATOMIC_FILE_H
 
@@ -12,19 +13,21 @@
 
 #include "base/status.h"
 
-/* Make path a file of these bytes, whatever was there. One writer at a time: it writes to
- * path.tmp. A failure leaves what was there, or, when only the last sync failed, the new file.
- * ST_NO_SPACE, ST_NOT_FOUND (the directory), ST_NOMEM, ST_IO. */
+/* Atomically and durably create or replace the file at path. It is written through path.tmp, so
+ * there must be only one writer at a time. On failure the old file remains, unless only the final
+ * directory sync failed. Returns ST_NO_SPACE, ST_NOT_FOUND (missing directory), ST_NOMEM or ST_IO
+ * on failure. */
 CHECKED enum status durable_replace(const char *path, mode_t mode, const void *bytes, size_t len);
 
-/* The same under a temporary name of the caller's, in the same directory. The new name counts
- * after durable_sync_dir() only. */
+/* Write bytes to the file temp, sync it and rename it to path, which must be in the same directory.
+ * The rename is durable only after fsync_directory(). On failure, temp is removed. */
 CHECKED enum status durable_store(const char *temp, const char *path, mode_t mode,
                                   const void *bytes, size_t len);
-/* Make the names in a directory durable. ST_IO: nobody knows which ones are. */
+/* Sync a directory to make its entries durable. Returns ST_IO on failure, after which it is unknown
+ * which entries are durable. */
 CHECKED enum status durable_sync_dir(const char *dir);
 
-/* Write all bytes to an open file; they are not synced. */
+/* Write all len bytes to fd, retrying after short writes and EINTR. Does not sync the file. */
 CHECKED enum status durable_write(int fd, const void *bytes, size_t len);
 
 /* What errno means for a file: ST_NO_SPACE, ST_NOT_FOUND, ST_NOMEM, ST_NO_FILES, ST_IO. */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <uv.h>
 
-/* What tells one state of a file from another; all 0: there is none. */
+/* The stat fields that identify a version of a file. All are zero if the file is missing. */
 struct file_state {
 	uint64_t device;
 	uint64_t inode;
@@ -16,12 +16,12 @@ struct file_watch {
 	uv_fs_t request;
 	uv_loop_t *loop;
 	char *path;
-	struct file_state seen; /* at the last look, */
-	struct file_state told; /* ... and when a change was told last */
-	unsigned looks;         /* at which it was as it is now */
+	struct file_state seen; /* result of the latest stat */
+	struct file_state told; /* state when a change was last reported */
+	unsigned looks;         /* consecutive polls with the same result */
 	bool busy;
 	bool closed;
-	bool ever; /* a change was told */
+	bool ever; /* at least one change has been reported */
 };
 
 static void watch_free(struct file_watch *w)

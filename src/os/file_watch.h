@@ -1,5 +1,5 @@
-/* Has a file changed? Asked without waiting for its disk; also of one that is replaced by another,
- * as Kubernetes and editors do it. */
+/* Detects changes to a file by polling, without blocking on disk I/O. It also detects a file that
+ * is replaced by another, as Kubernetes and editors do. */
 #ifndef OS_FILE_WATCH_H
 #define OS_FILE_WATCH_H
 
@@ -10,11 +10,16 @@
 struct file_watch;
 struct uv_loop_s;
 
+/* Create a watcher for path, which is copied and need not exist. Check for changes with
+ * file_watch_poll(). Returns ST_NOMEM on failure. */
 CHECKED enum status file_watch_open(struct uv_loop_s *loop, const char *path,
                                     struct file_watch **ret);
-/* Look at it, some time now. True: it is another one than before, or the first one that was seen,
- * and was the same at two looks: nobody is writing it. */
+/* Start an asynchronous stat of the file and evaluate the earlier results. Returns true once for
+ * the initial state and once per change, but only after two consecutive results match, to avoid
+ * reporting a file that is still being written. */
 bool file_watch_look(struct file_watch *w);
-void file_watch_close(struct file_watch *w); /* works on NULL */
+
+/* Close the watcher. It is freed once any pending stat has completed. w may be NULL. */
+void file_watch_close(struct file_watch *w);
 
 #endif

@@ -46,7 +46,8 @@ static enum status make_dirs(const char *dir)
 	return ST_OK;
 }
 
-/* What the holder wrote: its pid and name; "an unknown process" when that cannot be read. */
+/* Read the holder's PID and label from the lock file into ret, or "an unknown process" on
+ * failure. */
 static void holder_text(int fd, char *ret, size_t cap)
 {
 	const ssize_t n = pread(fd, ret, cap - 1, 0);
@@ -59,8 +60,9 @@ static void holder_text(int fd, char *ret, size_t cap)
 	ret[strcspn(ret, "\n")] = '\0';
 }
 
-/* Synced, because some file systems write what was cut and written anew when anybody closes it: a
- * tool that only reads would wait for a disk that hangs. */
+/* Write the PID and label, and sync them. Some file systems flush a truncated and rewritten file
+ * when any process closes it, so without the sync a read-only tool could block on a stalled
+ * disk. */
 static enum status write_holder(int fd, const char *text)
 {
 	char line[320];
@@ -71,13 +73,14 @@ static enum status write_holder(int fd, const char *text)
 	return ST_OK;
 }
 
-/* All of the file, for itself alone, of the open file and not of the process. */
+/* Describe an exclusive lock on the whole file, for use as an open file description (OFD) lock. */
 static struct flock whole_file(void)
 {
 	return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET};
 }
 
-/* The lock that others can ask about, and the one that earlier releases take. */
+/* Take both an OFD lock, which other processes can query, and the flock() that older releases
+ * use. */
 static bool lock(int fd)
 {
 	struct flock whole = whole_file();
@@ -127,8 +130,8 @@ enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *
 	return ST_OK;
 }
 
-/* ST_OK and the open file when somebody else holds the lock; ST_NOT_FOUND when nobody does.
- * Asking locks nothing: who asks while a node starts must not be what keeps it from starting. */
+/* Return ST_OK and the open lock file if the lock is held, or ST_NOT_FOUND if it is not. This takes
+ * no lock itself, so it cannot make a concurrent node startup fail. */
 static enum status probe(const char *dir, int *ret_fd)
 {
 	const int fd = open_lock(dir, O_RDONLY);

@@ -1,7 +1,7 @@
-/* One process per data directory: a locked file in it that names its holder.
+/* Lock file that limits a data directory to one process and identifies that process.
  *
- * The lock is the kernel's: it ends with the process, however that ends, so a file left behind
- * by a crash never blocks a start. */
+ * The kernel releases the lock when the process exits for any reason, so a file left behind by a
+ * crash never prevents startup. */
 #ifndef OS_LOCKFILE_H
 #define OS_LOCKFILE_H
 
@@ -10,16 +10,20 @@
 
 #include "base/status.h"
 
-/* Make the directory (mode 0750, parents too) and take its lock; text, for people, follows the
- * pid in the file. *ret_fd holds the lock until it is closed. ST_BUSY: another process has it;
- * ST_IO: the directory cannot be made or written; why then says it in words. */
+/* Create dir and its parents (mode 0750) and lock it. The lock file contains the PID followed by
+ * the human-readable label. The lock is held until *ret_fd is closed.
+ *
+ * Returns ST_BUSY if another process holds the lock, or ST_IO if the directory cannot be created or
+ * written. In both cases errmsg describes the error. */
 CHECKED enum status lockfile_take(const char *dir, const char *text, int *ret_fd, char *why,
                                   size_t why_cap);
 
-/* Pid of the process that holds the directory's lock. ST_NOT_FOUND: nobody does. */
+/* Store the PID of the process that holds dir's lock in *ret, or 0 if the PID is unreadable.
+ * Returns ST_NOT_FOUND if the directory is not locked. */
 CHECKED enum status lockfile_holder(const char *dir, pid_t *ret);
 
-/* Wait until nobody holds the lock. ST_TIMEOUT. Blocks: for programs, not for the loop. */
+/* Block until dir is unlocked, or return ST_TIMEOUT after timeout_ms. For command-line tools; do
+ * not call it on an event loop. */
 CHECKED enum status lockfile_wait(const char *dir, int timeout_ms);
 
 #endif

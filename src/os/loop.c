@@ -10,16 +10,16 @@
 
 #include "base/queue.h"
 
-enum { SOON_US = 1000 }; /* what libuv's timers, of whole milliseconds, would double */
+enum { SOON_US = 1000 }; /* libuv timers round up to whole milliseconds */
 
 struct loop {
 	uv_loop_t uv;
 	struct loop_ops ops;
-	uv_prepare_t prepare; /* makes the turns */
-	uv_timer_t wake;      /* ends the wait at the owner's deadline */
-	uv_poll_t soon;       /* the same, to the microsecond, when that is sooner than */
-	int soon_fd;          /* libuv's timers can tell: a timerfd */
-	uv_timer_t after;     /* loop_after() */
+	uv_prepare_t prepare; /* calls ops.on_iteration */
+	uv_timer_t wake;      /* wakes the loop at the owner's deadline */
+	uv_poll_t soon;       /* polls hrtimer_fd */
+	int soon_fd;          /* timerfd for deadlines less than 1 ms away */
+	uv_timer_t after;     /* for loop_set_timer() */
 	uv_signal_t sigterm;
 	uv_signal_t sigint;
 	void (*after_cb)(void *arg);
@@ -46,7 +46,7 @@ enum status loop_new(const struct loop_ops *ops, struct loop **ret)
 		goto err_loop;
 	if (uv_loop_init(&l->uv) != 0)
 		goto err_soon;
-	/* These only fail for arguments that are wrong. */
+	/* These calls fail only on invalid arguments. */
 	(void)uv_prepare_init(&l->uv, &l->prepare);
 	(void)uv_timer_init(&l->uv, &l->wake);
 	(void)uv_timer_init(&l->uv, &l->after);
@@ -74,7 +74,7 @@ struct uv_loop_s *loop_uv(struct loop *l)
 
 static void on_wake(uv_timer_t *timer)
 {
-	(void)timer; /* the turn that it causes does the work */
+	(void)timer; /* waking the loop is enough; on_prepare() does the work */
 }
 
 static void on_soon(uv_poll_t *soon, int status, int events)
@@ -84,11 +84,11 @@ static void on_soon(uv_poll_t *soon, int status, int events)
 
 	(void)status;
 	(void)events;
-	/* Nothing to read when it was set anew meanwhile. */
+	/* The read fails harmlessly if the timer has been rearmed in the meantime. */
 	(void)!read(l->soon_fd, &times, sizeof times);
 }
 
-/* Wake up within the millisecond. A deadline that no longer holds wakes in vain, once. */
+/* Arm the timerfd for a sub-millisecond wait. An obsolete deadline causes one spurious wakeup. */
 static void wake_soon(struct loop *l, int64_t wait_us)
 {
 	const struct itimerspec at = {.it_value.tv_nsec = wait_us * 1000};
@@ -109,7 +109,8 @@ static void on_prepare(uv_prepare_t *prepare)
 		wait_us = 0;
 	if (wait_us > 0 && wait_us < SOON_US)
 		wake_soon(l, wait_us);
-	/* Timers count from the loop's cached time; rounded up, so that the deadline has passed. */
+	/* libuv timers are relative to the cached loop time, so refresh it. Round up so that the
+	 * timer does not fire before the deadline. */
 	uv_update_time(&l->uv);
 	(void)uv_timer_start(&l->wake, on_wake, ((uint64_t)wait_us + 999) / 1000, 0);
 }
@@ -164,7 +165,7 @@ static void on_worked(uv_work_t *request, int status)
 	struct work *w = CONTAINER_OF(request, struct work, request);
 	const struct work copy = *w;
 
-	assert(status == 0); /* nobody cancels */
+	assert(status == 0); /* work is never canceled */
 	free(w);
 	copy.done(copy.arg);
 }
@@ -200,7 +201,7 @@ void loop_free(struct loop *l)
 {
 	if (l == NULL)
 		return;
-	/* Busy only when a room left a handle behind: that would be our bug. */
+	/* This fails only if a module has leaked a handle, which is a bug. */
 	if (uv_loop_close(&l->uv) != 0)
 		abort();
 	(void)close(l->soon_fd);

@@ -1,7 +1,8 @@
-/* The loop that a node lives on: turns, one deadline, signals, one delayed call, workers.
+/* The node's main event loop: a libuv wrapper with a per-iteration callback, a deadline, signal
+ * handling, a one-shot timer and worker threads.
  *
- * Before each wait the owner's turn() runs; the loop then waits for sockets, but not beyond the
- * owner's deadline. Nothing is decided here. */
+ * Each iteration calls the owner's on_iteration() and then waits for I/O, at most until the owner's
+ * deadline. The loop contains no policy. */
 #ifndef OS_LOOP_H
 #define OS_LOOP_H
 
@@ -12,41 +13,47 @@
 struct loop;
 struct uv_loop_s;
 
+/* Callbacks from the event loop to its owner. Each runs on the loop thread and receives arg. */
 struct loop_ops {
 	void *arg;
-	/* Do what is due; called once in every turn, before the loop waits. */
+	/* Run any work that is due. Called once per iteration, before the loop waits for I/O. */
 	void (*turn)(void *arg);
-	/* When turn() must run again, at the latest. */
+	/* Return the time by which on_iteration() must run again. */
 	int64_t (*deadline_us)(void *arg);
-	/* The clock of that deadline, fresh. */
+	/* Return the current, uncached time on the clock that deadline_us() uses. */
 	int64_t (*now_us)(void *arg);
-	/* SIGTERM or SIGINT arrived. */
+	/* Called when SIGTERM or SIGINT is received. */
 	void (*signalled)(void *arg, int number);
 };
 
-/* Make it; turns begin with loop_start(). Copies ops. ST_NOMEM, ST_IO. */
+/* Create an event loop. ops is copied, and its callbacks are not invoked before loop_start().
+ * Returns ST_NOMEM or ST_IO on failure. */
 CHECKED enum status loop_new(const struct loop_ops *ops, struct loop **ret);
 
-/* For the modules that put their own handles on it. */
+/* Return the underlying libuv loop, for modules that register their own handles. */
 struct uv_loop_s *loop_uv(struct loop *l);
 
-/* From now on turns are made and signals are taken. ST_IO. */
+/* Enable the per-iteration callback and the SIGTERM and SIGINT handlers. Returns ST_IO on
+ * failure. */
 CHECKED enum status loop_start(struct loop *l);
 
-/* Until nothing is left on the loop. */
+/* Run the event loop until it has no active handles or requests. */
 void loop_run(struct loop *l);
 
-/* Call cb once after this many milliseconds, from the loop; a later call replaces this one. */
+/* Schedule cb(arg) to run once on the loop after delay_ms. There is only one timer, so this
+ * replaces any pending callback. Does nothing after loop_close(). */
 void loop_after(struct loop *l, uint64_t after_ms, void (*cb)(void *arg), void *arg);
 
-/* Run work(arg) on a worker thread, then done(arg) on the loop. ST_NOMEM. */
+/* Run work(arg) on a worker thread, then done(arg) on the loop thread. Returns ST_NOMEM if the work
+ * cannot be queued. */
 CHECKED enum status loop_work(struct loop *l, void (*work)(void *arg), void (*done)(void *arg),
                               void *arg);
 
-/* No more turns and signals: the loop ends when the others have closed their handles. */
+/* Stop the per-iteration callback, the timer and signal handling. loop_run() returns once other
+ * modules have closed their handles. */
 void loop_close(struct loop *l);
 
-/* After loop_run() has returned. */
+/* Free the loop after loop_run() has returned. Aborts if a handle is still open. l may be NULL. */
 void loop_free(struct loop *l);
 
 #endif

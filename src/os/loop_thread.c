@@ -8,8 +8,8 @@
 #include <unistd.h>
 #include <uv.h>
 
-/* Wakes a loop from another thread. With uv_async_t of libuv 1.44 the woken thread spins until the
- * other one has left its call, which it cannot when the two share a processor. */
+/* Wakes an event loop from another thread. uv_async_t is avoided because in libuv 1.44 the woken
+ * thread spins until the sender returns, which the sender cannot do while both share a CPU. */
 struct waker {
 	uv_poll_t poll;
 	int fd; /* an eventfd */
@@ -19,13 +19,13 @@ struct thread {
 	struct thread_ops ops;
 	pthread_t id;
 	uv_loop_t loop;
-	struct waker wake; /* on its loop: there are letters, or it shall end */
-	struct waker back; /* on the other one */
-	uv_timer_t timer;  /* ticks */
-	struct mailbox in; /* to the thread */
+	struct waker wake; /* wakes the thread for messages or shutdown */
+	struct waker back; /* wakes the parent loop */
+	uv_timer_t timer;  /* calls ops.on_tick */
+	struct mailbox in; /* messages to the thread */
 	struct mailbox out;
-	struct letter *taken; /* the rest of what came to the thread, */
-	struct letter *heard; /* ... and from it */
+	struct letter *taken; /* deferred messages to the thread */
+	struct letter *heard; /* deferred messages to the parent */
 	atomic_bool ending;
 };
 
@@ -35,7 +35,7 @@ static bool waker_init(struct waker *w, uv_loop_t *loop, struct thread *t, uv_po
 	if (w->fd < 0 || uv_poll_init(loop, &w->poll, w->fd) != 0)
 		return false;
 	w->poll.data = t;
-	(void)uv_poll_start(&w->poll, UV_READABLE, cb); /* fails for wrong arguments only */
+	(void)uv_poll_start(&w->poll, UV_READABLE, cb); /* fails only on invalid arguments */
 	return true;
 }
 
@@ -44,7 +44,8 @@ static void waker_wake(const struct waker *w)
 	(void)eventfd_write(w->fd, 1);
 }
 
-/* Before looking for letters: who sends one later wakes again. */
+/* Clear the pending wakeup. Call this before reading the mailbox, so that a later message triggers
+ * a new one. */
 static void waker_reset(const struct waker *w)
 {
 	eventfd_t times;
@@ -59,8 +60,9 @@ static void on_tick(uv_timer_t *timer)
 	t->ops.tick(t->ops.arg);
 }
 
-/* Hand over some of what came. True: look again. Who came while a rest was taken woke this call,
- * which did not look for him. */
+/* Pass the backlog, or else the mailbox's messages, to handler. Returns true if another call is
+ * needed. That is always so after processing a backlog, because this call may have consumed the
+ * wakeup for new messages without reading the mailbox. */
 static bool pass_on(struct mailbox *m, struct letter **rest,
                     struct letter *(*to)(void *arg, struct letter *oldest), void *arg)
 {
@@ -82,7 +84,7 @@ static void on_wake(uv_poll_t *poll, int status, int events)
 	(void)status;
 	(void)events;
 	waker_reset(&t->wake);
-	ending = atomic_load(&t->ending); /* and nothing was sent since */
+	ending = atomic_load(&t->ending); /* no messages are sent once this is set */
 	more = pass_on(&t->in, &t->taken, t->ops.take, t->ops.arg);
 	if (!ending) {
 		if (more)
@@ -147,7 +149,7 @@ static void close_loop(struct thread *t)
 	(void)rv;
 }
 
-/* Its own handles, on a loop that does not run yet or not any more. */
+/* Close the thread's internal handles and its loop, which must not be running. */
 static void close_handles(struct thread *t)
 {
 	uv_close((uv_handle_t *)&t->wake.poll, NULL);
@@ -171,7 +173,7 @@ enum status thread_start(struct uv_loop_s *loop, const struct thread_ops *ops, s
 		goto err_thread;
 	if (!waker_init(&t->wake, &t->loop, t, on_wake))
 		goto err_loop;
-	(void)uv_timer_init(&t->loop, &t->timer); /* these two do not fail */
+	(void)uv_timer_init(&t->loop, &t->timer); /* these two calls cannot fail */
 	(void)uv_timer_start(&t->timer, on_tick, THREAD_TICK_MS, THREAD_TICK_MS);
 	t->timer.data = t;
 	st = t->ops.open(t->ops.arg, &t->loop);
@@ -188,7 +190,7 @@ err_back:
 	*ret = NULL;
 	t->ops.close(t->ops.arg);
 	close_handles(t);
-	uv_close((uv_handle_t *)&t->back.poll, on_closed); /* frees it */
+	uv_close((uv_handle_t *)&t->back.poll, on_closed); /* frees t */
 	return st;
 err_open:
 	t->ops.close(t->ops.arg);

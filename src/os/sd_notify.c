@@ -12,16 +12,16 @@
 #include <uv.h>
 
 enum {
-	TEXT_MAX = 512,         /* of one datagram */
-	DECIMAL = 10,           /* numbers in the environment */
-	US_PER_MS = 1000,       /* the loop's timers count milliseconds */
-	HEARTBEATS_PER_TIME = 2 /* sd_watchdog_enabled(3) asks for half of the time */
+	TEXT_MAX = 512,         /* bytes per datagram */
+	DECIMAL = 10,           /* base of numeric environment variables */
+	US_PER_MS = 1000,       /* libuv timers use milliseconds */
+	HEARTBEATS_PER_TIME = 2 /* as sd_watchdog_enabled(3) recommends */
 };
 
 struct notify {
-	uv_timer_t heartbeat;  /* the watchdog's */
-	struct sockaddr_un to; /* the manager */
-	socklen_t to_len;      /* of it, without what is not used of the path */
+	uv_timer_t heartbeat;  /* sends watchdog messages */
+	struct sockaddr_un to; /* the service manager's socket */
+	socklen_t to_len;      /* excludes the unused part of sun_path */
 	int fd;                /* an unbound datagram socket */
 	bool unhealthy;        /* watchdog messages are withheld */
 };
@@ -30,7 +30,7 @@ static void tell(const struct notify *n, const char *text)
 {
 	if (n == NULL)
 		return;
-	/* Full or gone: the next one says more than this one would. */
+	/* Ignore errors from a full or closed socket: the next notification supersedes this one. */
 	(void)sendto(n->fd, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL,
 	             (const struct sockaddr *)&n->to, n->to_len);
 }

@@ -1,9 +1,9 @@
-/* Tells the service manager how the node is: sd_notify(3)'s datagrams, without its library.
+/* Reports the node's state to the service manager with the sd_notify(3) protocol.
  *
- * The protocol is one datagram of NAME=VALUE lines to a socket that the environment names;
- * libsystemd would bring five libraries into the image for that. Beats of the watchdog are sent by
- * the event loop, so they stop when it does. Nothing is waited for: a manager that does not listen
- * is lost. */
+ * Each notification is one datagram of NAME=VALUE lines, sent to a socket named in the environment.
+ * It is implemented here because libsystemd would add five libraries to the image. Watchdog
+ * messages are sent from the event loop, so they stop if it stalls. Sending never blocks;
+ * undeliverable messages are dropped. */
 #ifndef OS_SD_NOTIFY_H
 #define OS_SD_NOTIFY_H
 
@@ -13,31 +13,37 @@
 struct notify;
 struct uv_loop_s;
 
-/* To the socket of this path ('@': an abstract one), with a heartbeat at half of each watchdog_us
- * (0: none). NULL when socket is NULL, has no place in an address, or memory is short: then the
- * others do nothing. */
+/* Create a notifier for the service manager's Unix socket; a leading '@' selects the abstract
+ * namespace. Unless watchdog_us is 0, it sends a watchdog message every watchdog_us / 2.
+ *
+ * Returns NULL if the path is NULL, invalid or too long, or if resources run out. The other
+ * functions accept a NULL notifier and do nothing. */
 struct notify *notify_open(struct uv_loop_s *uv, const char *socket, uint64_t watchdog_us);
 
-/* As the environment says: NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID. */
+/* Create a notifier from NOTIFY_SOCKET, WATCHDOG_USEC and WATCHDOG_PID. Returns NULL if
+ * NOTIFY_SOCKET is unset or notify_open() fails. */
 struct notify *notify_open_from_environment(struct uv_loop_s *uv);
 
-/* The node answers its operator. */
+/* Tell the service manager that the node is ready for operator commands (READY=1). n may be
+ * NULL. */
 void notify_ready(struct notify *n);
 
-/* A sentence for `systemctl status`; cut where it is too long. */
+/* Set the status line shown by `systemctl status`. Long text is truncated. n may be NULL. */
 void notify_status(struct notify *n, const char *text);
 
-/* It is starting, with this sentence, and moves: do not give it up for extend_us from now. */
+/* Report startup progress to the service manager: set the status line to text and extend the start
+ * timeout to extend_us from now. n may be NULL. */
 void notify_starting(struct notify *n, const char *text, uint64_t extend_us);
 
 /* Withhold watchdog messages while healthy is false, so that the service manager restarts the node
  * unless it recovers in time. A node starts out healthy. n may be NULL. */
 void notify_set_healthy(struct notify *n, bool healthy);
 
-/* It stops in good order. */
+/* Tell the service manager that a graceful shutdown has begun (STOPPING=1). n may be NULL. */
 void notify_stopping(struct notify *n);
 
-/* No more heartbeats; memory is released by the loop. */
+/* Stop the watchdog messages and close the notifier. The event loop frees it later. n may be
+ * NULL. */
 void notify_close(struct notify *n);
 
 #endif

@@ -9,14 +9,14 @@
 struct side {
 	struct side_ops ops;
 	pthread_t thread;
-	pthread_mutex_t lock; /* of what follows, up to woken */
-	pthread_cond_t told;  /* that it shall end */
+	pthread_mutex_t lock; /* protects stopping and running */
+	pthread_cond_t told;  /* signaled when stopping is set */
 	bool ending;
-	bool turning; /* the loop turns, end can be sent to */
+	bool turning; /* the loop is running, so stop_async may be used */
 	uv_loop_t loop;
 	uv_async_t end;
-	uv_timer_t timer; /* ticks, then looks */
-	unsigned looks;   /* since it shall end */
+	uv_timer_t timer; /* drives ticks, then drain polling */
+	unsigned looks;   /* polls since the stop request */
 };
 
 static void on_look(uv_timer_t *timer)
@@ -45,7 +45,7 @@ static void on_tick(uv_timer_t *timer)
 	s->ops.tick(s->ops.arg);
 }
 
-/* True when it was told to end meanwhile. */
+/* Wait up to STARTUP_LOOP_DELAY_MS for a stop request. Returns true if there was one. */
 static bool ends_soon(struct side *s)
 {
 	struct timespec until = {0, 0};
@@ -64,7 +64,7 @@ static bool ends_soon(struct side *s)
 	return ending;
 }
 
-/* False when it was told to end before that could be sent to the loop. */
+/* Mark the loop as running. Returns false if a stop was requested before stop_async was usable. */
 static bool turns(struct side *s)
 {
 	bool turning;
@@ -107,7 +107,7 @@ enum status side_start(const struct side_ops *ops, struct side **ret)
 	if (s == NULL)
 		return ST_NOMEM;
 	s->ops = *ops;
-	/* These do not fail with such arguments. */
+	/* These calls cannot fail with these arguments. */
 	(void)pthread_mutex_init(&s->lock, NULL);
 	(void)pthread_condattr_init(&attributes);
 	(void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);

@@ -1,7 +1,8 @@
-/* A second loop, in a thread of its own, for a while in which the node's loop cannot turn.
+/* A temporary event loop on its own thread, used while the node's main loop is blocked at startup.
  *
- * Nothing is opened while that while is short: most are. The owner's functions run in the thread;
- * what they share with the rest of the process they have to guard themselves. */
+ * It opens nothing if it is stopped within STARTUP_LOOP_DELAY_MS, which is the usual case.
+ * Callbacks run on that thread and must synchronize access to any state they share with other
+ * threads. */
 #ifndef OS_STARTUP_LOOP_H
 #define OS_STARTUP_LOOP_H
 
@@ -13,28 +14,31 @@ struct uv_loop_s;
 struct side;
 
 enum {
-	SIDE_PATIENCE_MS = 250, /* shorter than this: nothing is opened. Well within a second */
-	SIDE_TICK_MS = 100,     /* between calls of tick() */
-	SIDE_LINGER_MS = 50,    /* for answers under way when it ends: some round trips */
-	SIDE_LOOK_MS = 2,       /* between looks whether they are gone */
+	SIDE_PATIENCE_MS = 250, /* delay before open(); well under a second */
+	SIDE_TICK_MS = 100,     /* interval between on_tick() calls */
+	SIDE_LINGER_MS = 50,    /* time for pending responses: a few round trips */
+	SIDE_LOOK_MS = 2,       /* interval between is_drained() calls */
 };
 
+/* Callbacks of the temporary startup event loop. Each runs on its thread and receives arg. */
 struct side_ops {
 	void *arg;
 	/* Open handles on this loop. */
 	void (*open)(void *arg, struct uv_loop_s *loop);
 	void (*tick)(void *arg);
-	/* It ends: take nobody new. Then, until true or for SIDE_LINGER_MS: is nobody left? */
+	/* Stop accepting connections at shutdown. is_drained() is then polled until it returns true
+	 * or STARTUP_LOOP_DRAIN_MS has elapsed. */
 	void (*leave)(void *arg);
 	bool (*is_empty)(void *arg);
 	/* Close all handles. */
 	void (*close)(void *arg);
 };
 
-/* Copies ops. ST_NOMEM: there is no thread to be had. */
+/* Start a thread that waits STARTUP_LOOP_DELAY_MS, then calls ops->open() and runs an event loop
+ * until startup_loop_stop(). ops is copied. Returns ST_NOMEM if the thread cannot be created. */
 CHECKED enum status side_start(const struct side_ops *ops, struct side **ret);
 
-/* End it and wait until the thread is gone. */
+/* Drain and stop the startup loop, join its thread and free s. s may be NULL. */
 void side_end(struct side *s);
 
 #endif

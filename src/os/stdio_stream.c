@@ -19,13 +19,13 @@ struct stdio {
 	uv_fs_t write;
 	bool writes;
 	bool broken;
-	struct buf said;    /* while another text is written */
-	struct buf writing; /* from at on */
+	struct buf said;    /* output waiting for the current write to finish */
+	struct buf writing; /* output being written, from write_offset on */
 	size_t at;
 	char chunk[STDIO_READ_MAX];
 };
 
-/* A thread waits, instead of being told that there is nothing yet. */
+/* Clear O_NONBLOCK so that the worker thread blocks instead of failing with EAGAIN. */
 static void make_blocking(int fd)
 {
 	const int flags = fcntl(fd, F_GETFL);
@@ -127,7 +127,7 @@ static void write_on(struct stdio *s)
 void stdio_say(struct stdio *s, const void *bytes, size_t len)
 {
 	buf_bytes(&s->said, bytes, len);
-	assert(buf_status(&s->said) == ST_OK); /* without memory there is no service */
+	assert(buf_status(&s->said) == ST_OK); /* running out of memory is fatal */
 	write_on(s);
 }
 

@@ -1,7 +1,7 @@
-/* Standard input and output of this process, whatever they are: pipes, files, terminals.
+/* Asynchronous I/O on this process's stdin and stdout, which may be pipes, files or terminals.
  *
- * Read and written by libuv's threads, since files cannot be waited for. One of them may still wait
- * for input when all else is done: then only _exit(2) ends the process. */
+ * Regular files cannot be polled, so I/O runs on libuv's thread pool. A worker may still be blocked
+ * on stdin when everything else has finished; only _exit(2) can end the process then. */
 #ifndef OS_STDIO_STREAM_H
 #define OS_STDIO_STREAM_H
 
@@ -15,25 +15,28 @@ struct uv_loop_s;
 
 enum { STDIO_READ_MAX = 64 << 10 };
 
+/* Callbacks for events on stdin and stdout. Each runs on the loop thread and receives arg. */
 struct stdio_ops {
 	void *arg;
 	void (*input)(void *arg, const void *bytes, size_t len);
-	void (*ended)(void *arg);  /* the input */
-	void (*broken)(void *arg); /* nobody reads the output any more */
+	void (*ended)(void *arg);  /* end of file or a read error on stdin */
+	void (*broken)(void *arg); /* writing to stdout failed, e.g. broken pipe */
 };
 
-/* Copies ops. ST_NOMEM. */
+/* Create a stream for stdin and stdout, and put both in blocking mode. ops is copied. Reading
+ * begins with stdio_set_reading(). Returns ST_NOMEM on failure. */
 CHECKED enum status stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops,
                                struct stdio **ret);
-/* false: read no more than what is being read already. */
+/* Start or pause reading from stdin. A read that is already in progress still delivers its data. */
 void stdio_listen(struct stdio *s, bool wanted);
-/* Copies. What cannot be written is lost, and told by broken(). */
+/* Queue a copy of bytes for stdout. If a write fails, the data is lost and on_write_error() is
+ * called. */
 void stdio_say(struct stdio *s, const void *bytes, size_t len);
-/* Bytes that were not taken yet. */
+/* Return the number of bytes queued for stdout but not yet written, or 0 after a write error. */
 size_t stdio_unsaid(const struct stdio *s);
-/* Does a thread still read or write? */
+/* Return true if a worker thread is still reading stdin or writing stdout. */
 bool stdio_is_busy(const struct stdio *s);
-/* Not while it is busy. NULL: none. */
+/* Free the stream. Must not be called while stdio_is_busy() is true. s may be NULL. */
 void stdio_free(struct stdio *s);
 
 #endif

@@ -25,15 +25,15 @@ struct child {
 	struct child_ops ops;
 	struct child_config config;
 	pid_t pid;
-	uv_pipe_t files[FILES]; /* our ends of its standard files */
-	uv_poll_t exit;         /* of its pidfd */
+	uv_pipe_t files[FILES]; /* our ends of the child's stdin, stdout and stderr */
+	uv_poll_t exit;         /* polls pidfd */
 	int exit_fd;
-	uv_timer_t timer;      /* its time, then that for its last words */
-	unsigned open_handles; /* the memory goes with the last one */
-	unsigned talking;      /* of its outputs: not at their end yet */
-	bool gone;             /* its process ended */
-	bool told;             /* the owner knows, or does not want to */
-	bool leaving;          /* ... and it was not asked to end yet */
+	uv_timer_t timer;      /* run timeout, stop grace period or linger time */
+	unsigned open_handles; /* the struct is freed when this reaches 0 */
+	unsigned talking;      /* output pipes that have not reached EOF */
+	bool gone;             /* the process has exited and been reaped */
+	bool told;             /* no more callbacks: exit reported, or canceled */
+	bool leaving;          /* stopping gracefully; SIGTERM not yet sent */
 	struct child_end end;
 	struct buf output;
 	struct buf line;
@@ -45,7 +45,7 @@ struct said {
 	char bytes[];
 };
 
-/* --- Its end ------------------------------------------------------------------------------ */
+/* --- Termination ----------------------------------------------------------------------------- */
 
 static void on_closed(uv_handle_t *handle)
 {
@@ -74,7 +74,8 @@ static void close_all(struct child *c)
 	shut(&c->timer);
 }
 
-/* All of its group. Until it was waited for, nobody else has its number. */
+/* Kill the child's process group. This is safe until the child is reaped, as its PID cannot be
+ * reused before then. */
 static void kill_group(const struct child *c)
 {
 	if (!c->gone)
@@ -101,7 +102,7 @@ static void on_gone(uv_poll_t *poll, int status, int events)
 
 	(void)status;
 	(void)events;
-	/* What it left running goes before its number does. */
+	/* Use WNOWAIT so that leftover descendants are killed before the PID can be reused. */
 	if (waitid(P_PID, (id_t)c->pid, &how, WEXITED | WNOWAIT | WNOHANG) != 0 || how.si_pid == 0)
 		return;
 	kill_group(c);
@@ -141,7 +142,7 @@ static void on_time(uv_timer_t *timer)
 	}
 }
 
-/* --- What it says ------------------------------------------------------------------------- */
+/* --- Input and output ------------------------------------------------------------------------ */
 
 static void tell_line(struct child *c)
 {
@@ -168,7 +169,7 @@ static void tell_said(struct child *c)
 
 	if (!c->told && line != NULL)
 		c->ops.said(c->ops.arg, line, c->output.len);
-	/* Its longest line is no reason to keep so much for as long as it lives. */
+	/* Free the buffer so that one long line does not pin memory for the child's lifetime. */
 	buf_close(&c->output);
 	buf_init(&c->output, c->config.output_max);
 }
@@ -223,7 +224,7 @@ static void on_written(uv_write_t *write, int status)
 {
 	struct child *c = write->data;
 
-	(void)status; /* who does not read what it is given has a reason */
+	(void)status; /* a child is not required to read its input */
 	if (!c->config.talks)
 		shut(&c->files[STDIN_FILENO]);
 	free(CONTAINER_OF(write, struct said, write));
@@ -280,7 +281,7 @@ void child_leave(struct child *c)
 		(void)uv_timer_start(&c->timer, on_time, CHILD_LEAVE_MS, 0);
 }
 
-/* --- Its begin ---------------------------------------------------------------------------- */
+/* --- Spawning -------------------------------------------------------------------------------- */
 
 static enum status status_of(int error)
 {
@@ -324,7 +325,8 @@ static short spawn_flags(void)
 	               (detach_from_terminal() ? POSIX_SPAWN_SETPGROUP : POSIX_SPAWN_SETSID));
 }
 
-/* Its ends become files 0 to 2; nothing else is open there, and no signal is ignored. */
+/* Spawn the child with child_fds as descriptors 0 to 2, all others closed, and default signal
+ * handling. Returns 0 or an errno value. */
 static int spawn(const struct child_config *config, const int theirs[FILES], pid_t *ret)
 {
 	posix_spawn_file_actions_t files;
@@ -355,7 +357,7 @@ static int spawn(const struct child_config *config, const int theirs[FILES], pid
 	return error;
 }
 
-/* When the host's memory is short these are killed before this process, which others need. */
+/* Make the OOM killer prefer the child to this process, on which other clients and nodes depend. */
 static void be_killed_first(pid_t pid)
 {
 	static const char score[] = "500";
@@ -370,7 +372,8 @@ static void be_killed_first(pid_t pid)
 	(void)close(fd);
 }
 
-/* Of what it writes to: Node.js takes addresses for terabytes, which it never uses. */
+/* Set the child's resource limits and priority. Memory is limited with RLIMIT_DATA rather than
+ * RLIMIT_AS because Node.js reserves terabytes of address space that it never uses. */
 static void limit(const struct child *c)
 {
 	const struct rlimit memory = {c->config.memory, c->config.memory};
@@ -385,7 +388,8 @@ static void limit(const struct child *c)
 	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + CHILD_NICE);
 }
 
-/* This process has standard files of its own, so none of these gets a number of theirs. */
+/* Create the pipes for the child's standard streams. Descriptors 0 to 2 are already open in this
+ * process, so no pipe gets one of those numbers. */
 static bool open_pipes(int ours[FILES], int theirs[FILES])
 {
 	for (int i = 0; i < FILES; i++)
@@ -409,7 +413,8 @@ static void close_files(const int files[FILES])
 	}
 }
 
-/* These do not fail: the descriptors are pipes, and a poll of one more. */
+/* Register the child's pipes, pidfd and timer with the loop. The libuv calls cannot fail for these
+ * descriptor types. */
 static void adopt(struct child *c, struct uv_loop_s *loop, const int ours[FILES])
 {
 	for (int i = 0; i < FILES; i++) {

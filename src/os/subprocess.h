@@ -1,13 +1,13 @@
-/* Programs that are run: for one piece of work (a text in, a text out, an end), or to talk with,
- * line by line.
+/* Runs child processes, either one-shot (write the input, collect the output until exit) or
+ * interactively, line by line.
  *
- * No shell is between; nothing of this process is passed on but the three standard files and what
- * the caller gives as environment. A program gets a process group of its own, which is killed when
- * it ends, takes too long, says too much, or is not wanted any more: nothing of it stays behind.
- * Starting one copies no memory of this process (posix_spawn(3)), however much it has.
+ * No shell is involved. A child gets only its three standard streams and the environment that the
+ * caller supplies. It runs in its own process group, which is killed when the child exits, times
+ * out, exceeds its output limit or is canceled, so that no descendants remain. posix_spawn(3)
+ * avoids copying this process's memory, however large it is.
  *
- * Programs run at a lower CPU priority and have no controlling terminal. To that end, starting one
- * detaches this process from its own, unless it is a session leader. */
+ * Children run at a lower CPU priority and have no controlling terminal. To that end, starting one
+ * detaches this process from its own terminal, unless it is a session leader. */
 #ifndef OS_SUBPROCESS_H
 #define OS_SUBPROCESS_H
 
@@ -23,61 +23,74 @@ struct child;
 struct child_guard; /* subprocess_watchdog.h */
 
 enum {
-	CHILD_WHY_MAX = 128,        /* bytes of an error message from child_start() */
-	CHILD_LINE_MAX = 64 * 1024, /* of standard error; longer ones come in parts */
-	CHILD_LINGER_MS = 1000,     /* for its last words, when others hold its files open */
-	CHILD_INPUT_MAX = 64 << 20, /* bytes that wait to be read by it */
-	CHILD_LEAVE_MS = 500,       /* for its end after its input's; then as long after SIGTERM */
-	CHILD_NICE = 10,            /* added to the nice value of this process, as by nice(1) */
+	CHILD_WHY_MAX = 128,        /* size of the subprocess_start() error buffer */
+	CHILD_LINE_MAX = 64 * 1024, /* longer stderr lines are split */
+	CHILD_LINGER_MS = 1000,     /* wait for EOF after exit, if the pipes stay open */
+	CHILD_INPUT_MAX = 64 << 20, /* bytes queued for stdin */
+	CHILD_LEAVE_MS = 500,       /* from closing stdin to SIGTERM, then to SIGKILL */
+	CHILD_NICE = 10,            /* added to our nice value, as by nice(1) */
 };
 
+/* Command line, environment and resource limits of a child process. */
 struct child_config {
-	char *const *argv;         /* ends with NULL; the program is looked for in PATH */
-	char *const *env;          /* the same: all of its environment */
-	const char *dir;           /* it works there; NULL: where this process does */
-	uint64_t memory;           /* bytes that each of its processes may have; 0: any */
-	int64_t time_ms;           /* that it may take; 0: any */
-	size_t output_max;         /* bytes that it may say; with `lines` in each of them */
-	bool talks;                /* more input may come: child_say() */
-	bool lines;                /* what it says is told line by line, at once */
-	struct child_guard *guard; /* ends it when this process is killed; NULL: nobody does, ... */
-	bool only_with_us;         /* ... or stands still */
+	char *const *argv;         /* NULL-terminated; argv[0] is looked up in PATH */
+	char *const *env;          /* the complete environment, NULL-terminated */
+	const char *dir;           /* working directory, or NULL to inherit it */
+	uint64_t memory;           /* bytes per process (RLIMIT_DATA); 0 for no limit */
+	int64_t time_ms;           /* maximum run time; 0 for no limit */
+	size_t output_max;         /* stdout limit in bytes; per line in line_mode */
+	bool talks;                /* keep stdin open for subprocess_write() */
+	bool lines;                /* deliver stdout line by line as it arrives */
+	struct child_guard *guard; /* kills the child if we die; may be NULL */
+	bool only_with_us;         /* the watchdog also kills it if we stall */
 };
 
+/* Why a child process terminated. TIMED_OUT and OUTPUT_LIMIT mean that it was killed for exceeding
+ * a configured limit. */
 enum child_why { CHILD_EXITED, CHILD_SIGNALLED, CHILD_LATE, CHILD_TALKATIVE };
 
+/* Exit status and captured stdout of a child process, valid only during the on_exit() callback. */
 struct child_end {
 	enum child_why why;
-	int code; /* EXITED: its exit code; SIGNALLED: the signal */
+	int code; /* exit code if EXITED, signal number if SIGNALED */
 	const uint8_t *output;
 	size_t len;
 };
 
+/* Callbacks for the output and exit of a child process. Each runs on the loop and receives arg. */
 struct child_ops {
 	void *arg;
-	/* A line of its standard error, with a zero in place of its end. May be NULL. The callback
-	 * may call child_drop(). */
+	/* Called for each line of stderr, NUL-terminated and without the newline. It may call
+	 * subprocess_kill(). Optional. */
 	void (*line)(void *arg, const char *line, size_t len);
-	/* With `lines`: the same of its standard output. It may drop the child, or let it leave. */
+	/* Called for each line of stdout in line_mode, NUL-terminated and without the newline. It
+	 * may call subprocess_kill() or subprocess_stop(). */
 	void (*said)(void *arg, const char *line, size_t len);
-	/* It is gone, and all that it said is here. Comes once, unless child_drop() did. */
+	/* Called once, after the child has exited and its output has been read. Not called after
+	 * subprocess_kill() or subprocess_stop(). */
 	void (*ended)(void *arg, const struct child_end *end);
 };
 
-/* Start it, and have it read input. ST_NOT_FOUND: there is no such program; ST_REFUSED: it may not
- * be run; ST_NOMEM, ST_IO. On failure, why names the operation and the cause. Copies config, ops
- * and input. */
+/* Spawn a child process and write input to its stdin. config, ops and input are copied. The handle
+ * in *ret is freed automatically after on_exit().
+ *
+ * Returns ST_NOT_FOUND if the program does not exist, ST_REFUSED if it cannot be executed, ST_NOMEM
+ * or ST_IO. On failure, errmsg names the operation and the cause. */
 CHECKED enum status child_start(struct uv_loop_s *loop, const struct child_config *config,
                                 const struct child_ops *ops, struct bytes_view input,
                                 struct child **ret, char why[CHILD_WHY_MAX]);
-/* More input, for one that talks. */
+/* Queue a copy of input for the stdin of an interactive child. The data is silently dropped if
+ * stdin is closed, the queue would exceed SUBPROCESS_INPUT_MAX, or memory runs out. */
 void child_say(struct child *c, const void *input, size_t len);
-/* Hear nothing of it for a while: it has to wait when it says more than fits into its pipes. */
+/* Pause or resume reading the child's stdout and stderr. While reading is paused, the child blocks
+ * once its pipes are full. */
 void child_pause(struct child *c, bool pause);
-/* Kill it, unless it has ended; its functions are not called any more. */
+/* Send SIGKILL to the child's process group, unless it has already exited. No more callbacks are
+ * invoked, and c is freed asynchronously. */
 void child_drop(struct child *c);
-/* The same, but it may tidy up first: its input ends, then it is asked to end, then it is killed.
- */
+/* Stop the child gracefully: close its stdin, then send SIGTERM and finally SIGKILL, waiting
+ * SUBPROCESS_GRACE_MS before each signal. No more callbacks are invoked, and c is freed
+ * asynchronously. */
 void child_leave(struct child *c);
 
 #endif

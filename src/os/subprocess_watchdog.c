@@ -11,7 +11,7 @@
 
 struct child_guard {
 	pid_t pid;
-	int life; /* our end of a pipe: it ends with us */
+	int life; /* write end of the pipe; the kernel closes it when this process exits */
 };
 
 struct said {
@@ -22,7 +22,7 @@ struct said {
 struct groups {
 	struct said all[CHILD_GUARD_MAX];
 	size_t n;
-	size_t close; /* of these, WATCH_CLOSELY */
+	size_t close; /* number of OP_ADD_KILL_ON_STALL entries */
 };
 
 static void forget(struct groups *g, size_t i)
@@ -56,7 +56,8 @@ static void end(struct groups *g, bool all)
 	}
 }
 
-/* False: the process that we guard is gone. */
+/* Wait for and handle one message from the parent, or a stall timeout. Returns false once the
+ * parent has exited or closed the pipe. */
 static bool hear(struct groups *g)
 {
 	struct pollfd life = {.fd = 0, .events = POLLIN};
@@ -74,18 +75,19 @@ static bool hear(struct groups *g)
 	return got == (ssize_t)sizeof said || (got < 0 && errno == EINTR);
 }
 
-/* After fork() in a process with threads only what signal-safety(7) names may be called. */
+/* Run the watchdog process; never returns. It is forked from a multithreaded process, so it may
+ * call only async-signal-safe functions (see signal-safety(7)). */
 static void watch(int life)
 {
 	static struct groups groups;
 	sigset_t all;
 
-	/* What a terminal or a supervisor tells the node is not for the guard. */
+	/* Signals that a terminal or supervisor sends to the node must not stop the watchdog. */
 	(void)setsid();
 	(void)sigfillset(&all);
 	(void)sigprocmask(SIG_SETMASK, &all, NULL);
 	(void)prctl(PR_SET_NAME, "erlmcp-guard");
-	/* It must not keep files of ours open. */
+	/* Close inherited descriptors so that the parent's files are not held open. */
 	if (dup2(life, 0) != 0 || close_range(1, ~0U, 0) != 0)
 		_exit(1);
 	while (hear(&groups))
@@ -103,7 +105,7 @@ enum status child_guard_open(struct child_guard **ret)
 		free(g);
 		return ST_NOMEM;
 	}
-	(void)fcntl(ends[0], F_SETFL, 0); /* only we must not wait */
+	(void)fcntl(ends[0], F_SETFL, 0); /* only the write end must be non-blocking */
 	g->pid = fork();
 	if (g->pid == 0)
 		watch(ends[0]);
@@ -127,7 +129,7 @@ void child_guard_close(struct child_guard *g)
 	free(g);
 }
 
-/* So few bytes are written whole, or not at all. */
+/* Send a message to the watchdog. The write is atomic because it is smaller than PIPE_BUF. */
 static void tell(const struct child_guard *g, struct said said)
 {
 	if (g != NULL)

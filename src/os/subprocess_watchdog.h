@@ -1,8 +1,8 @@
-/* Ends programs that this process started when it cannot do that itself: it was killed, or stands
- * still, and they must not go on alone.
+/* Watchdog that kills subprocesses when their parent cannot, because it was killed or has stalled.
  *
- * The guard is a process of its own that does nothing but wait for our end. Each program is a
- * process group, and it ends all of them. */
+ * The watchdog is a separate process that waits for the parent to exit, then sends SIGKILL to every
+ * registered process group. Each subprocess has its own group. All functions that take a watchdog
+ * do nothing if it is NULL. */
 #ifndef OS_SUBPROCESS_WATCHDOG_H
 #define OS_SUBPROCESS_WATCHDOG_H
 
@@ -14,21 +14,24 @@
 struct child_guard;
 
 enum {
-	CHILD_GUARD_MAX = 16384,        /* groups; those beyond it are not watched */
-	CHILD_GUARD_PATIENCE_MS = 1000, /* with a process that stands still */
+	CHILD_GUARD_MAX = 16384,        /* further process groups are not tracked */
+	CHILD_GUARD_PATIENCE_MS = 1000, /* heartbeat timeout of the parent process */
 };
 
-/* The guard keeps the memory that this process has now: start it early. On failure, returns
- * ST_NOMEM with the cause in errno. */
+/* Fork the watchdog process. Call this early, because the watchdog retains a copy of the caller's
+ * memory. On failure, returns ST_NOMEM with the cause in errno. */
 CHECKED enum status child_guard_open(struct child_guard **ret);
-/* End the guard, and what is still watched. Works on NULL, as the others do. */
+/* Kill all registered process groups, wait for the watchdog to exit and free it. Accepts NULL. */
 void child_guard_close(struct child_guard *g);
 
-/* only_with_us: it is ended, too, when child_guard_live() was not called for
- * CHILD_GUARD_PATIENCE_MS. */
+/* Register a process group to be killed when this process exits. If kill_on_stall is set, it is
+ * also killed when subprocess_watchdog_heartbeat() is not called for
+ * SUBPROCESS_WATCHDOG_STALL_MS. */
 void child_guard_watch(struct child_guard *g, pid_t group, bool only_with_us);
+
+/* Notify the watchdog that this process is making progress, which resets the stall timeout. */
 void child_guard_live(struct child_guard *g);
-/* Before the group's number may be another's. */
+/* Unregister a process group without killing it. Call this before the kernel can reuse its ID. */
 void child_guard_release(struct child_guard *g, pid_t group);
 
 #endif

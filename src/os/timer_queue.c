@@ -6,7 +6,7 @@
 struct later {
 	uv_timer_t timer;
 	uint64_t wait_ms;
-	struct queue calls; /* the next one is in front */
+	struct queue calls; /* ordered by deadline, earliest first */
 };
 
 static void on_due(uv_timer_t *timer);

@@ -1,5 +1,5 @@
-/* Calls after a while: one timer for all that wait equally long, in the order in which they came.
- */
+/* Fixed-delay timer queue. All entries have the same delay, so they expire in FIFO order and share
+ * one libuv timer. */
 #ifndef OS_TIMER_QUEUE_H
 #define OS_TIMER_QUEUE_H
 
@@ -11,19 +11,25 @@
 struct uv_loop_s;
 struct later;
 
-/* Embedded in who waits; queue_init(&link) before its first use. */
+/* A timer in a timer queue. Embed it in the owning struct, and set on_expire and call
+ * queue_init(&link) before first use. */
 struct later_call {
 	void (*due)(struct later_call *c);
-	struct queue link; /* private, as what follows */
+	struct queue link; /* this and the following field are private */
 	uint64_t at_ms;
 };
 
+/* Create a timer queue whose entries expire on loop, delay_ms after they are added. Returns ST_OK
+ * or ST_NOMEM. */
 CHECKED enum status later_open(struct uv_loop_s *loop, uint64_t wait_ms, struct later **ret);
-/* Call it when its time is over; one that waits already begins anew. */
+/* Schedule entry->on_expire to run once after the queue's delay. If the entry is already queued,
+ * its delay restarts. */
 void later_put(struct later *l, struct later_call *c);
-/* Do not call it. No effect on who does not wait. */
+/* Remove an entry from its timer queue without running its callback. Does nothing if the entry is
+ * not queued. */
 void later_drop(struct later_call *c);
-/* Nobody is called any more; the memory goes with the loop's next turn. NULL: none. */
+/* Close the queue without running pending callbacks. It is freed in the next event loop iteration.
+ * Accepts NULL. */
 void later_close(struct later *l);
 
 #endif

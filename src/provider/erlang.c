@@ -15,10 +15,10 @@
 #include "provider/result.h"
 
 enum {
-	LOOK_MS = 10000,           /* a node that does not answer for so long is silent */
-	TICKTIME_S = 30,           /* ... and its link is given up after this */
-	OUTPUT_MAX = 12 << 20,     /* as JSON it has to fit into a record of 16 MiB */
-	ARGUMENTS_MAX = 256 << 20, /* memory for those of one call, as terms */
+	LOOK_MS = 10000,           /* a node that does not reply in time is unreachable */
+	TICKTIME_S = 30,           /* an unresponsive connection is closed after this time */
+	OUTPUT_MAX = 12 << 20,     /* bytes; the JSON encoding must fit in a 16 MiB journal */
+	ARGUMENTS_MAX = 256 << 20, /* bytes for one call's arguments as Erlang terms */
 };
 
 struct erlang {
@@ -27,7 +27,7 @@ struct erlang {
 	struct net *net;
 };
 
-/* --- Is a node there? ---------------------------------------------------------------------- */
+/* --- Node probes ----------------------------------------------------------------------------- */
 
 struct look {
 	struct erlang *erlang;
@@ -54,7 +54,7 @@ static bool is_named(const struct look *l, const struct net_name *names, size_t 
 	return false;
 }
 
-/* The port mapper of its host knows who lives there. */
+/* Finish a probe with the node list from epmd. A node that is missing from the list is dead. */
 static void on_names(void *arg, const struct net_name *names, size_t n, const char *why)
 {
 	struct look *l = arg;
@@ -63,7 +63,8 @@ static void on_names(void *arg, const struct net_name *names, size_t n, const ch
 	look_end(l, names == NULL || is_named(l, names, n) ? ERLANG_SILENT : ERLANG_ENDED);
 }
 
-/* A node that restarted has another creation, and nothing of what it had offered. */
+/* Return true if pid belongs to the given incarnation of its node. A restarted node has a new
+ * creation and has lost its registrations. */
 static bool is_of(const struct term *pid, uint32_t creation)
 {
 	return term_type(pid) == TERM_PID && term_node_id(pid)->creation == creation;
@@ -80,7 +81,8 @@ static void on_looked(void *arg, const struct term *leader, const char *why)
 		look_end(l, is_of(leader, l->creation) ? ERLANG_LIVES : ERLANG_ENDED);
 }
 
-/* Whoever answers this is alive, and tells where the output of our processes may go. */
+/* Call erlang:group_leader/0 on node. The reply proves that the node is alive and identifies the
+ * process that receives the output of processes spawned there. */
 static void ask_leader(struct erlang *e, const char *node, net_rpc_cb cb, void *arg)
 {
 	struct arena a;
@@ -105,9 +107,9 @@ void erlang_look(struct erlang *e, const char *node, uint32_t creation, erlang_l
 	ask_leader(e, node, on_looked, l);
 }
 
-/* --- At work ------------------------------------------------------------------------------- */
+/* --- Call execution -------------------------------------------------------------------------- */
 
-/* What an offer's target says; its texts are the offer's. */
+/* The Erlang function that a catalog entry refers to. The strings are borrowed from the entry. */
 struct target {
 	const char *node;
 	json_int_t creation;
@@ -119,7 +121,7 @@ struct target {
 
 struct run {
 	struct erlang *erlang;
-	struct call *call; /* NULL: cancelled before it began */
+	struct call *call; /* NULL if canceled before the process was spawned */
 	struct target target;
 	bool begun;
 	uint64_t process;
@@ -137,7 +139,8 @@ static void run_fail(struct run *r, const char *why)
 	output_tell(c, (struct bytes_view){NULL, 0}, failed);
 }
 
-/* Nobody knows how it ended. */
+/* Fail and free a call whose result was lost. For a mutating call, warn that it may have
+ * executed. */
 static void run_lose(struct run *r, const char *why)
 {
 	char text[ERLANG_WHY_MAX];
@@ -192,7 +195,8 @@ static double number_of(const struct term *t)
 	return term_type(t) == TERM_INT ? (double)term_int_value(t) : -1;
 }
 
-/* {progress, Done}, {progress, Done, Total}, {progress, Done, Total, Message} */
+/* Forward {progress, Done}, {progress, Done, Total} or {progress, Done, Total, Message} to the
+ * client as a progress notification. */
 static void tell_progress(struct call *c, const struct term *t)
 {
 	const size_t n = term_tuple_size(t);
@@ -204,7 +208,8 @@ static void tell_progress(struct call *c, const struct term *t)
 	              n == 4 ? message : NULL);
 }
 
-/* Progress, {log, Level, Message}, or any other message for the client's log. */
+/* Handle a message from the running function. Progress tuples become progress notifications; {log,
+ * Level, Message} and all other terms become log notifications. */
 static void on_said(void *arg, const struct term *t)
 {
 	const struct run *r = arg;
@@ -223,7 +228,8 @@ static void on_said(void *arg, const struct term *t)
 	call_log(r->call, level, erlang_message(t));
 }
 
-/* A resource's function gets the uri, all others a map. */
+/* Build the function's argument: the URI for a resource, otherwise a map of the call's
+ * arguments. */
 static const struct term *argument_of(struct arena *a, const struct call *c)
 {
 	const bool reads = c->offer->kind == OFFER_RESOURCE || c->offer->kind == OFFER_TEMPLATE;
@@ -299,12 +305,12 @@ static void cancel(struct provider *provider, struct call *c)
 	(void)provider;
 	r->call = NULL;
 	if (!r->begun)
-		return; /* on_leader() frees it */
+		return; /* on_group_leader() frees r */
 	net_kill(r->erlang->net, r->process);
 	free(r);
 }
 
-/* --- Begin and end ------------------------------------------------------------------------- */
+/* --- Setup and teardown ---------------------------------------------------------------------- */
 
 static void on_foreign(void *arg, const char *node, bool up, const char *why)
 {
@@ -315,7 +321,7 @@ static void on_foreign(void *arg, const char *node, bool up, const char *why)
 		e->config.lost(e->config.arg, node);
 }
 
-/* There is nothing to call at this end of the link. */
+/* Reject an incoming RPC with undef, because the provider exports no functions. */
 static void on_call(void *arg, const struct net_call *call)
 {
 	const struct erlang *e = arg;

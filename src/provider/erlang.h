@@ -1,7 +1,8 @@
-/* Functions on real Erlang nodes as tools, resources and prompts: doc/reference/tools.md.
+/* Provider that exposes functions on Erlang/OTP nodes as tools, resources and prompts. See
+ * doc/reference/tools.md.
  *
- * They are reached over links of their own, on the loop of who calls: nothing that such a node
- * sends, and no result however large, passes the loop that keeps this node in its cluster. */
+ * It opens its own distribution connections on the caller's event loop, so that traffic from those
+ * nodes, including large results, never delays the loop that maintains cluster membership. */
 #ifndef PROVIDER_ERLANG_H
 #define PROVIDER_ERLANG_H
 
@@ -13,35 +14,50 @@ struct erlang;
 struct provider;
 struct uv_loop_s;
 
+/* Settings that the Erlang provider uses to connect to Erlang/OTP nodes. */
 struct erlang_config {
-	const char *node; /* this one; Erlang nodes see another hidden one, of a name made of it */
+	const char *node; /* local NAME@HOST; Erlang nodes see the hidden node NAME-mcp@HOST */
 	const char *cookie;
 	uint16_t epmd_port;
-	/* The link to a node is gone. */
+	/* Called when the connection to an Erlang node is lost. */
 	void (*lost)(void *arg, const char *node);
 	void *arg;
 };
 
-/* Copies. ST_INVALID: the name is too long. ST_NOMEM. */
+/* Create an Erlang provider that runs on loop. Copies config. Returns ST_OK, ST_INVALID if the node
+ * name is too long, or ST_NOMEM. */
 CHECKED enum status erlang_open(struct uv_loop_s *loop, const struct erlang_config *config,
                                 struct erlang **ret);
-/* Nobody calls any more. These work on NULL. */
+/* Close the provider's connections to Erlang nodes. No calls may be started afterward. Accepts
+ * NULL. */
 void erlang_close(struct erlang *e);
-void erlang_free(struct erlang *e); /* once its loop has ended */
 
-/* An offer's target: {"node": "calc@host", "creation": 1234, "module": "calc", "function": "add",
- * "hears": false, "timeout": 300}; creation: the life of that node in which it was offered, hears:
- * the function wants to know whom to tell how far it is, timeout: seconds. */
+/* Free a closed Erlang provider after its event loop has stopped. Accepts NULL. */
+void erlang_free(struct erlang *e);
+
+/* Return the generic provider interface embedded in e. Catalog entries that use it need a target of
+ * this form:
+ *
+ *   {"node": "calc@host", "creation": 1234, "module": "calc", "function": "add",
+ *    "hears": false, "timeout": 300}
+ *
+ * "creation" identifies the incarnation of the node that registered the function. If "hears" is
+ * true, the function takes an extra argument, the process to send progress to. "timeout" is in
+ * seconds. */
 struct provider *erlang_provider(struct erlang *e);
 
-/* Is a node still there? */
+/* Result of probing whether an Erlang node is still running. */
 enum erlang_life {
 	ERLANG_LIVES,
-	ERLANG_ENDED,  /* its host says so, or it began anew */
-	ERLANG_SILENT, /* nobody can tell */
+	ERLANG_ENDED,  /* not registered with epmd on its host, or restarted */
+	ERLANG_SILENT, /* no response; the node may still be running */
 };
-/* told comes once, perhaps before this returns, and at the latest with erlang_close(). Copies. */
+/* Callback that receives the result of probing an Erlang node. */
 typedef void (*erlang_life_cb)(void *arg, enum erlang_life life);
+
+/* Check whether an Erlang node is still running with the given creation (its incarnation number).
+ * Copies node. on_result is called exactly once, possibly before this returns and at the latest
+ * when the provider is closed. */
 void erlang_look(struct erlang *e, const char *node, uint32_t creation, erlang_life_cb told,
                  void *arg);
 

@@ -10,9 +10,9 @@
 #include "mcp/jsonrpc.h"
 #include "provider/result.h"
 
-enum { PRINTED_DEPTH = 30, PRINTED_MAX = 64 << 10 }; /* beyond it nobody reads on */
+enum { PRINTED_DEPTH = 30, PRINTED_MAX = 64 << 10 }; /* limits that keep terms readable */
 
-/* As unicode:characters_to_binary/1. False: it is no text. */
+/* Append t as UTF-8, like unicode:characters_to_binary/1. Returns false if t is not chardata. */
 /* NOLINTNEXTLINE(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 static bool put_text(struct buf *b, const struct term *t)
 {
@@ -32,7 +32,7 @@ static bool put_text(struct buf *b, const struct term *t)
 	return true;
 }
 
-/* Text, or as the shell prints it. */
+/* Append t as text if it is chardata, otherwise as the Erlang shell prints it. */
 static void put_any(struct buf *b, const struct term *t)
 {
 	const struct term_print_options as = {

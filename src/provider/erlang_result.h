@@ -1,4 +1,5 @@
-/* What Erlang functions return and say, as texts and JSON. Pure. */
+/* Conversion of Erlang return values, error reasons and log messages to text and JSON. Performs no
+ * I/O. */
 #ifndef PROVIDER_ERLANG_RESULT_H
 #define PROVIDER_ERLANG_RESULT_H
 
@@ -9,18 +10,20 @@
 
 struct term;
 
-enum { ERLANG_WHY_MAX = 512 }; /* bytes of a reason, its NUL included */
+enum { ERLANG_WHY_MAX = 512 }; /* error buffer size in bytes, including the NUL */
 
-/* What a function returned, as output_tell() wants it: text of a binary or iodata; JSON of a map,
- * a list of contents or any other list; anything else as the shell prints it. False: it is {error,
- * Reason}, or there is no text for it: why says so. */
+/* Convert an Erlang function's return value to output for provider_result_send(). Binaries and
+ * iodata become text, maps and other lists become JSON, and any other term is printed as in the
+ * Erlang shell. Returns false with a message in error if the value is {error, Reason} or cannot be
+ * converted. */
 bool erlang_result(const struct term *value, enum offer_kind kind, struct buf *said,
                    char why[ERLANG_WHY_MAX]);
 
-/* A reason, in one line. */
+/* Format an Erlang error reason as a single line of text in out, truncating it if necessary. */
 void erlang_reason(const struct term *reason, char why[ERLANG_WHY_MAX]);
 
-/* A message to the log: its text, its JSON, or as the shell prints it. To be released. */
+/* Convert an Erlang term to the data of an MCP log notification: text or JSON if possible,
+ * otherwise the term as the Erlang shell prints it. Returns a new reference, or NULL on failure. */
 json_t *erlang_message(const struct term *message);
 
 #endif

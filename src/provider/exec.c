@@ -1,4 +1,4 @@
-/* Programs at work: arguments in, a result out. */
+/* Executes calls by running a configured command and converting its output to an MCP result. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,18 +9,18 @@
 #include "provider/result.h"
 
 enum {
-	OUTPUT_MAX = 12 << 20, /* as JSON it has to fit into a record of 16 MiB */
-	LAST_WORDS = 256,      /* of standard error, told when a program fails */
+	OUTPUT_MAX = 12 << 20, /* bytes; the JSON encoding must fit in a 16 MiB journal */
+	LAST_WORDS = 256,      /* bytes of stderr included in the error when a command fails */
 };
 
-/* One at work. */
+/* A call that a subprocess is executing. */
 struct run {
 	const struct program *program;
 	struct call *call;
 	struct child *child;
-	bool waits;            /* it asked */
-	bool one;              /* ... a single question */
-	char last[LAST_WORDS]; /* line of its standard error */
+	bool waits;            /* waiting for the client's input responses */
+	bool one;              /* the command sent one unnamed input request */
+	char last[LAST_WORDS]; /* most recent plain-text line */
 };
 
 static void on_ended(void *arg, const struct child_end *end)
@@ -43,16 +43,17 @@ static void on_ended(void *arg, const struct child_end *end)
 	(void)snprintf(failed, sizeof failed, "%s: %s %lld%s%s", r->program->argv[0],
 	               because[end->why], figure, r->last[0] == '\0' ? "" : ": ", r->last);
 	free(r);
-	/* Half of what was too much is of no use. */
+	/* Discard output that exceeded the limit, since a truncated result is useless. */
 	output_tell(c,
 	            end->why == CHILD_TALKATIVE ? (struct bytes_view){NULL, 0}
 	                                        : (struct bytes_view){end->output, end->len},
 	            end->why == CHILD_EXITED && end->code == 0 ? NULL : failed);
 }
 
-static const char only[] = "answer"; /* name of a question that is the only one */
+static const char only[] = "answer"; /* key for an unnamed input request */
 
-/* A line of its standard input: the answers, or of a single question the one; null: none. */
+/* Write the client's input responses to the command's stdin as one line of JSON. An unnamed request
+ * gets its response unwrapped; a missing response is written as null. */
 static void on_answered(struct call *c, json_t *answers)
 {
 	struct run *r = c->work;
@@ -129,7 +130,8 @@ static void on_line(void *arg, const char *line, size_t len)
 		json_decref(said);
 }
 
-/* {{name}} stands for an argument. False: one of them was not given. */
+/* Append text, replacing each {{name}} with that argument. Returns false if any of them is
+ * missing. */
 static bool put_text(struct buf *b, const char *text, json_t *arguments)
 {
 	const char *open;
@@ -151,8 +153,9 @@ static bool put_text(struct buf *b, const char *text, json_t *arguments)
 	return whole;
 }
 
-/* The words of a command, which stay in b. One that lacks an argument is left out. ST_INVALID: an
- * argument has a NUL, so that its end would be lost. */
+/* Expand the command's argv templates into ret, storing the strings in b. An element that refers to
+ * a missing argument is omitted. Returns ST_INVALID if an argument contains a NUL byte, which would
+ * truncate it. */
 static enum status put_words(struct buf *b, const struct program *of, json_t *arguments,
                              char *ret[WORDS_MAX + 1])
 {

@@ -1,4 +1,4 @@
-/* The file that names programs, or entries like its. */
+/* Parses and validates the tools file, and adds its entries to the catalog. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "provider/jsonc.h"
 
 enum {
-	TIME_S = 300,           /* that a program may take, unless its entry says otherwise */
-	TIME_MAX_S = 24 * 3600, /* ... which it cannot beyond this */
+	TIME_S = 300,           /* for commands without a "timeout" key */
+	TIME_MAX_S = 24 * 3600, /* largest allowed "timeout" */
 };
 
 static enum status wrong(char *why, const char *what)
@@ -19,7 +19,8 @@ static enum status wrong(char *why, const char *what)
 	return ST_INVALID;
 }
 
-/* NAME=value, owned. A value ${OTHER} is that of this process's environment. */
+/* Return a newly allocated "NAME=value" string, or NULL if out of memory. A value of the form
+ * ${OTHER} is taken from this process's environment. */
 static char *variable(const char *name, const char *value)
 {
 	const size_t len = strlen(value);
@@ -35,7 +36,8 @@ static char *variable(const char *name, const char *value)
 	return asprintf(&text, "%s=%s", name, value) < 0 ? NULL : text;
 }
 
-/* Its own variables, and those of ours that are no secret. */
+/* Build a command's environment from its "env" object and an allowlist of inherited variables that
+ * hold no secrets. */
 static enum status read_env(struct program *p, json_t *env, char *why)
 {
 	static const char *const ours[] = {"PATH",   "HOME", "USER",  "LANG",
@@ -75,7 +77,7 @@ static enum status read_command(struct program *p, const json_t *command, char *
 			return wrong(why, "the words of a command must be strings");
 		if (i == 0 && strstr(word, "{{") != NULL)
 			return wrong(why, "the program itself must not depend on an argument");
-		/* posix_spawn() takes what it never changes as if it did. */
+		/* Drop const: posix_spawn() takes char * but never modifies the strings. */
 		memcpy(&p->argv[i], &word, sizeof word);
 	}
 	return ST_OK;
@@ -132,7 +134,7 @@ static enum status read_program(struct programs *all, json_t *entry, enum offer_
 	return st == ST_OK ? read_limits(p, entry, why) : st;
 }
 
-/* Keys that configure the program. All other keys are published to clients. */
+/* Keys that configure the command. All other keys are published to clients. */
 static const char *const private_keys[] = {"command", "env",         "timeout", "memory", "asks",
                                            "text",    "completions", "needs",   "later"};
 enum { PRIVATE_KEYS = sizeof private_keys / sizeof private_keys[0] };
@@ -142,7 +144,8 @@ static const char *private_key_name(size_t i)
 	return private_keys[i];
 }
 
-/* A misspelled limit would not apply, and a misspelled "env" would publish its secrets. */
+/* Reject keys that resemble a private key. A misspelled limit would not apply, and a misspelled
+ * "env" would publish its secrets. */
 static enum status reject_misspelled_keys(json_t *entry, char *why)
 {
 	const char *key;
@@ -160,7 +163,8 @@ static enum status reject_misspelled_keys(json_t *entry, char *why)
 	return ST_OK;
 }
 
-/* What clients are told of an entry: all that is not about running it. */
+/* Build the definition that clients see: a copy of entry with its name added and the private keys
+ * removed. Returns NULL if out of memory. */
 static json_t *public_text(json_t *entry, const char *name_key, const char *name)
 {
 	json_t *text = json_copy(entry);
@@ -175,9 +179,9 @@ static json_t *public_text(json_t *entry, const char *name_key, const char *name
 }
 
 struct section {
-	const char *name; /* in the file */
+	const char *name; /* top-level key in the tools file */
 	enum offer_kind kind;
-	const char *name_key; /* of an offer, which is the key of its entry */
+	const char *name_key; /* MCP field that is set to each entry's key */
 };
 
 static enum status add_entry(struct programs *p, const struct section *of, const char *name,
@@ -240,7 +244,8 @@ enum status programs_add(struct programs *p, json_t *file, const char *path, str
 	return st;
 }
 
-/* A misspelt section would offer nothing, and nobody would know why. NULL: all are known. */
+/* Return the first unknown or malformed top-level key, or NULL if all are valid. A misspelled
+ * section would otherwise be silently ignored. */
 static const char *unknown_section(json_t *file)
 {
 	const char *key;

@@ -1,7 +1,8 @@
-/* Programs as tools, resources and prompts: the file that `mcp_file` names, doc/reference/tools.md.
+/* The exec provider, which exposes the commands in `mcp_tools_file` as tools, resources and
+ * prompts. See doc/reference/tools.md.
  *
- * A program gets the parameters as JSON on its standard input, and says the result on its standard
- * output; lines on its standard error are progress, or messages for the client's log. */
+ * A command receives its parameters as JSON on stdin and writes its result to stdout. Lines on
+ * stderr become progress or log notifications. */
 #ifndef PROVIDER_EXEC_CONFIG_H
 #define PROVIDER_EXEC_CONFIG_H
 
@@ -13,19 +14,24 @@ struct uv_loop_s;
 
 enum { PROGRAMS_WHY_MAX = 1024 };
 
+/* Create an empty provider for running external commands. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status programs_new(struct programs **ret);
-/* Read the file and add what it offers to the catalog, which borrows the programs. Once.
- * ST_INVALID, ST_NOMEM: why names the file, the entry and the rule. */
+/* Load the tools file at path and add its entries to the catalog, which borrows them from p. Call
+ * at most once. On failure, returns ST_INVALID or ST_NOMEM, and error names the file, the entry and
+ * the cause. */
 CHECKED enum status programs_read(struct programs *p, const char *path, struct catalog *into,
                                   char why[PROGRAMS_WHY_MAX]);
-/* The same of entries that are there already; takes them. path: what why calls them. */
+/* Add the entries of an already parsed tools file to the catalog, which borrows them from p. Takes
+ * ownership of file; path is used only in messages. On failure, returns ST_INVALID or ST_NOMEM with
+ * a message in error. */
 CHECKED enum status programs_add(struct programs *p, json_t *file, const char *path,
                                  struct catalog *into, char why[PROGRAMS_WHY_MAX]);
-/* Where they run from now on. */
+/* Set the event loop on which subsequent commands are run. */
 void programs_run_on(struct programs *p, struct uv_loop_s *loop);
-/* What the file tells clients at the beginning; NULL: nothing. */
+/* Return the tools file's "instructions" string, which clients receive during initialization, or
+ * NULL if it has none. The string is owned by p. */
 const char *programs_instructions(const struct programs *p);
-/* Nothing of it may run any more. Works on NULL. */
+/* Free the provider and its entries. None of its commands may still be running. Accepts NULL. */
 void programs_free(struct programs *p);
 
 #endif

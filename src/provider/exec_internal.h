@@ -1,37 +1,41 @@
-/* What the two halves of exec_config.h share:
- *
- *   exec_config.c          the file that names them
- *   exec.c       one at work */
+/* Private definitions of the exec provider, shared by exec_config.c, which parses the tools file,
+ * and exec.c, which runs commands. */
 #ifndef PROVIDER_EXEC_INTERNAL_H
 #define PROVIDER_EXEC_INTERNAL_H
 
 #include "provider/exec_config.h"
 #include "provider/provider.h"
 
-enum { WORDS_MAX = 64 }; /* of a command; variables of its environment */
+enum { WORDS_MAX = 64 }; /* maximum argv elements, and environment variables, per command */
 
-/* One entry of the file. Texts are those of its JSON. */
+/* One entry of the tools file: a command to run or a text template. Unless marked as owned, strings
+ * are borrowed from the provider. */
 struct program {
 	struct program *next;
-	char *argv[WORDS_MAX + 1]; /* with {{name}} for an argument */
-	char *env[WORDS_MAX + 1];  /* owned */
-	const char *text;          /* instead of a command */
-	const char *dir;           /* where it works; NULL: where the node does */
+	char *argv[WORDS_MAX + 1]; /* may contain {{name}} placeholders */
+	char *env[WORDS_MAX + 1];  /* owned NAME=value strings */
+	const char *text;          /* if set, returned instead of running a command */
+	const char *dir;           /* working directory, or NULL to inherit the node's */
 	int64_t time_ms;
 	uint64_t memory;
 	bool asks;
 };
 
+/* Provider that executes calls by running the commands configured in the tools file. */
 struct programs {
-	struct provider provider; /* first: program_begin() and program_cancel() */
+	struct provider provider; /* must be first: exec_start_call() casts from it */
 	struct uv_loop_s *loop;
-	json_t *files;            /* with the texts of all entries; owned */
-	char *dir;                /* of the file that was read; owned */
-	const char *instructions; /* in it; or NULL */
-	struct program *programs; /* owned */
+	json_t *files;            /* parsed files that hold the entries' strings; owned */
+	char *dir;                /* directory of the tools file; owned */
+	const char *instructions; /* from the tools file; may be NULL */
+	struct program *programs; /* linked list; owned */
 };
 
+/* Start a call by spawning its entry's command, or complete it immediately if the entry is a text
+ * template. Implements provider.start. */
 void program_begin(struct provider *provider, struct call *c);
+
+/* Cancel a running call and terminate its subprocess. Implements provider.cancel. */
 void program_cancel(struct provider *provider, struct call *c);
 
 #endif

@@ -7,8 +7,7 @@
 
 #include "base/buf.h"
 
-/* --- To plain JSON, with each line where it was -------------------------------------------------
- */
+/* Conversion to strict JSON, preserving line numbers */
 
 static void blank(char *from, const char *to)
 {
@@ -18,7 +17,7 @@ static void blank(char *from, const char *to)
 	}
 }
 
-/* at: behind the first quote. */
+/* Return the position after a string literal. pos points just past the opening quote. */
 static char *end_of_text(char *at, const char *end)
 {
 	while (at < end && *at != '"')
@@ -26,7 +25,7 @@ static char *end_of_text(char *at, const char *end)
 	return at < end ? at + 1 : at;
 }
 
-/* at itself: there is no comment. */
+/* Return the end of the comment that starts at pos, or pos if no complete comment starts there. */
 static char *end_of_comment(char *at, char *end)
 {
 	const char *close = NULL;
@@ -43,7 +42,7 @@ static char *end_of_comment(char *at, char *end)
 static void make_plain(char *at, char *end)
 {
 	static const char mark[] = "\xef\xbb\xbf";
-	char *comma = NULL; /* with nothing behind it yet */
+	char *comma = NULL; /* set while the last token is a comma */
 
 	if (end - at >= 3 && memcmp(at, mark, 3) == 0)
 		blank(at, at + 3);
@@ -63,7 +62,7 @@ static void make_plain(char *at, char *end)
 	}
 }
 
-/* --- The file ------------------------------------------------------------------------------- */
+/* --- File loading ---------------------------------------------------------------------------- */
 
 static bool read_all(const char *path, struct buf *b)
 {

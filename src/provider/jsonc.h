@@ -1,5 +1,5 @@
-/* JSON files that people write: as editors have them, with comments, commas behind the last entry,
- * and the mark that some programs put at the begin (U+FEFF). */
+/* Parser for hand-edited JSON files (JSONC), which may contain comments, trailing commas and a byte
+ * order mark (U+FEFF). */
 #ifndef PROVIDER_JSONC_H
 #define PROVIDER_JSONC_H
 
@@ -9,8 +9,9 @@
 
 enum { JSON_FILE_MAX = 16 << 20 /* bytes */ };
 
-/* Owned. NULL: why says what is wrong, and where: "PATH, line 3: ...", but not what is written
- * there, which may be a secret. */
+/* Parse a JSON file that may contain comments and trailing commas. Returns a new reference, or NULL
+ * with a message such as "PATH, line 3: ..." in errbuf (cap bytes). The message never quotes the
+ * file, which may contain secrets. */
 json_t *json_file_load(const char *path, char *why, size_t cap);
 
 #endif

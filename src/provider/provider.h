@@ -1,7 +1,7 @@
-/* What answers requests of clients: programs, real Erlang nodes, operator tools, other servers. One
- * interface for all of them; examples/provider.c is a short example.
+/* Interface for providers, which execute MCP requests: commands, Erlang functions, admin tools and
+ * upstream servers. See examples/provider.c for a short example.
  *
- * Everything here happens in the frontend's thread: nobody may keep it waiting. */
+ * All functions and callbacks run on the HTTP thread and must not block. */
 #ifndef PROVIDER_PROVIDER_H
 #define PROVIDER_PROVIDER_H
 
@@ -15,35 +15,41 @@ struct call_owner;
 struct offer;
 struct provider;
 
-/* What a provider remembers between calls is at one node of the cluster at a time, where all calls
- * go. */
+/* Node affinity of a stateful provider. Each instance of its state lives on one cluster node at a
+ * time, and all calls that use the instance are routed to that node. */
 struct provider_memory {
-	const char *name; /* of this memory, the same at all nodes; at most 128 bytes */
-	bool common;      /* one for all clients; else each has his own */
-	/* Work of this client comes here from now on: begin anew. forgot: there was something
-	 * elsewhere, which is gone. */
+	const char *name; /* identifies the state on all nodes; at most 128 bytes */
+	bool common;      /* one instance for all clients, rather than one per client */
+	/* Called when the instance for this key is placed on this node; the provider starts with
+	 * fresh state. state_lost is true if an earlier instance existed elsewhere. */
 	void (*arrive)(struct provider *p, const struct call_owner *c, bool forgot);
-	/* It is elsewhere, or not needed any more. */
+	/* Called when the instance has moved to another node or is no longer needed. */
 	void (*leave)(struct provider *p, const struct call_owner *c);
-	/* A call of this client would start nothing, and nothing is lost if its answer is. */
+	/* Return true if a call for this key would not start a new instance and its response could
+	 * safely be discarded. Required for speculative execution. */
 	bool (*is_warm)(struct provider *p, const struct call_owner *c);
 	bool per_user; /* all clients of a principal share one instance, with or without sessions */
 };
 
+/* A backend that executes MCP calls. Its callbacks run on the HTTP thread and must not block. */
 struct provider {
-	/* Begin. Its end comes exactly once, perhaps before this returns: call_end() or
-	 * call_fail(). */
+	/* Start executing the call. The provider finishes it exactly once with call_complete() or
+	 * call_fail(), possibly before returning. */
 	void (*begin)(struct provider *p, struct call *c);
-	/* Nobody wants to know any more: stop it, and touch c no more. Not called after its end. */
+	/* Cancel the call. The provider must not access c after this returns. Never invoked for a
+	 * finished call. */
 	void (*cancel)(struct provider *p, struct call *c);
-	const struct provider_memory *memory; /* NULL: none, so any node does its work */
+	/* NULL if stateless: any node can run its calls */
+	const struct provider_memory *memory;
 };
 
-/* The answers to questions to the client, under the same names; null: there is none, as it cannot
- * or does not want to. Borrowed. */
+/* Callback that receives the client's responses to call_request_input(), keyed by the names of the
+ * requests. A response is null if the client cannot or will not provide it. responses is
+ * borrowed. */
 typedef void (*call_answered_cb)(struct call *c, json_t *answers);
 
-/* What is told to who asked. */
+/* Callbacks through which a call's initiator receives its result, notifications and input requests.
+ * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
 	void (*end)(struct call *c, struct bytes_view result);
 	void (*fail)(struct call *c, int code, const char *message);
@@ -54,66 +60,73 @@ struct call_ops {
 	void (*later)(struct call *c);
 };
 
-/* Whose request it is: what a server remembers for one is never shown to another. */
+/* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
+ * exposed to another. */
 struct call_owner {
 	uint8_t id[16];    /* identifies a session or a principal */
-	bool is_principal; /* the calls of this owner may come from different clients */
+	bool is_principal; /* calls with this key may come from different clients */
 };
 
-/* One request, embedded in who asks. */
+/* One MCP request that a provider executes. The initiator embeds it in its own struct. */
 struct call {
 	const struct offer *offer;
-	const char *method; /* of the request */
+	const char *method; /* JSON-RPC method */
 	struct call_owner owner;
-	uint64_t session; /* the first 64 bits of the client's random session ID; 0: sessionless */
-	json_t *params;   /* of the request; an object, or NULL; borrowed */
+	uint64_t session; /* first 64 bits of the random session ID, or 0 if sessionless */
+	json_t *params;   /* JSON-RPC params object, or NULL; borrowed */
 	const struct call_ops *ops; /* private: use the functions below */
-	void *work;                 /* the provider's own */
+	void *work;                 /* per-call state owned by the provider */
 };
 
-/* The result: a JSON object in one line. Borrowed. */
+/* Finish the call with an MCP result, a JSON object serialized on a single line. result is
+ * borrowed. */
 static inline void call_end(struct call *c, struct bytes_view result)
 {
 	c->ops->end(c, result);
 }
 
-/* A JSON-RPC error: for requests that cannot be answered. A tool that failed has a result with
- * isError instead (MCP, tools, "Error Handling"). */
+/* Finish the call with a JSON-RPC error, for a request that cannot be processed. Report a failed
+ * tool execution as a result with isError instead (MCP, tools, "Error Handling"). */
 static inline void call_fail(struct call *c, int code, const char *message)
 {
 	c->ops->fail(c, code, message);
 }
 
-/* How far it is. total < 0: unknown; message: may be NULL. What does not grow is not told. */
+/* Send a progress notification to the client. total is negative if unknown, and message may be
+ * NULL. The notification is dropped unless done has increased. */
 static inline void call_progress(struct call *c, double done, double total, const char *message)
 {
 	c->ops->progress(c, done, total, message);
 }
 
-/* A message for the client's log. level: as syslog names them, "debug" to "emergency". Takes
- * data. */
+/* Send a log notification to the client. level is a syslog severity name, from "debug" to
+ * "emergency". Takes ownership of data. */
 static inline void call_log(struct call *c, const char *level, json_t *data)
 {
 	c->ops->log(c, level, data);
 }
 
-/* Questions to the client: {NAME: {"method": ..., "params": {...}}} with "elicitation/create",
- * "sampling/createMessage" or "roots/list". No others until they are answered. Takes them. The
- * answers may come hours later, from any node, or never. The provider's cancel function or
- * `answered` may run before this returns. */
+/* Send input requests to the client. Takes ownership of requests, which has the form {NAME:
+ * {"method": ..., "params": {...}}}, where method is "elicitation/create", "sampling/createMessage"
+ * or "roots/list".
+ *
+ * A call may have only one set of requests outstanding. The responses may arrive hours later,
+ * through any node, or never. on_response or the provider's cancel function may run before this
+ * returns. */
 static inline void call_ask(struct call *c, json_t *questions, call_answered_cb answered)
 {
 	c->ops->ask(c, questions, answered);
 }
 
-/* The rest takes long: a client that knows tasks need not wait, and asks after it. */
+/* Mark the call as long-running. A client that supports MCP tasks receives a task to poll instead
+ * of waiting for the result. */
 static inline void call_later(struct call *c)
 {
 	c->ops->later(c);
 }
 
-/* Tell clients of the whole cluster that a list changed ("tools", "prompts", "resources"), or with
- * uri that this resource did. */
+/* Notify clients on all nodes that a list ("tools", "prompts" or "resources") has changed or, if
+ * uri is not NULL, that the resource at uri was updated. */
 static inline void call_changed(struct call *c, const char *what, const char *uri)
 {
 	c->ops->changed(c, what, uri);

@@ -14,7 +14,7 @@ const char *const output_known_by[OFFER_KINDS] = {
     [OFFER_PROMPT] = "messages",
 };
 
-/* Text of programs need not be UTF-8. */
+/* Convert command output to a JSON string, replacing any invalid UTF-8. */
 static json_t *text_of(struct bytes_view said)
 {
 	json_t *text = json_stringn((const char *)said.at, said.len);
@@ -26,7 +26,7 @@ static json_t *text_of(struct bytes_view said)
 	buf_bytes(&copy, said.at, said.len);
 	for (size_t i = 0; i < copy.len; i++) {
 		if (copy.base[i] == 0)
-			copy.base[i] = 0xff; /* no character either, and no end */
+			copy.base[i] = 0xff; /* invalid UTF-8, but not a terminator */
 	}
 	if (buf_text(&copy) != NULL)
 		text = json_text((const char *)copy.base);
@@ -47,7 +47,7 @@ static json_t *wrap(const struct offer *o, const char *uri, json_t *text, bool f
 		return json_pack("{s:[{s:s, s:{s:s, s:o}}]}", "messages", "role", "user", "content",
 		                 "type", "text", "text", text);
 	case OFFER_TOOL:
-	case OFFER_SKILL: /* no program answers for those */
+	case OFFER_SKILL: /* skills are never served by commands */
 	case OFFER_KINDS:
 		break;
 	}
@@ -57,7 +57,8 @@ static json_t *wrap(const struct offer *o, const char *uri, json_t *text, bool f
 	                 "isError", true);
 }
 
-/* JSON that is no result yet, of a tool that says what its results look like. */
+/* Wrap a JSON object as structuredContent if entry is a tool with an outputSchema. Otherwise return
+ * NULL. */
 static json_t *structured(const struct offer *o, json_t *value, struct bytes_view said)
 {
 	if (o->kind != OFFER_TOOL || !json_is_object(value) ||
@@ -110,7 +111,8 @@ bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT
 	return is_one;
 }
 
-/* Output that is too complex to parse is still valid as text, unless its structure matters. */
+/* Return true if output must be parsed as JSON but is too complex to parse. Output whose structure
+ * does not matter can still be returned as text. */
 static bool is_oversized_result(const struct offer *o, struct bytes_view output)
 {
 	json_t *envelope;

@@ -1,4 +1,4 @@
-/* What a program or an Erlang function said, as the result of a request. Pure. */
+/* Converts the output of a command or Erlang function to an MCP result. Performs no I/O. */
 #ifndef PROVIDER_RESULT_H
 #define PROVIDER_RESULT_H
 
@@ -10,26 +10,37 @@
 
 enum { OUTPUT_MESSAGE_MAX = 256 };
 
-/* The member by which a result of each kind is known, a list. */
+/* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete
+ * MCP result: "content", "contents" or "messages". */
 extern const char *const output_known_by[OFFER_KINDS];
 
-/* Append the result of an offer's request: what the program said if that is one already (JSON with
- * content, contents or messages), else its text in the place where it belongs. failed: NULL, or why
- * it did not do its work, which is told instead of an empty text. uri: of a resource. */
+/* Append the MCP result for a call to entry to b. Output that is already a result (JSON with
+ * content, contents or messages) is passed through; other output is wrapped as text. failure is
+ * NULL on success, or an error message that replaces empty output. uri is used only for
+ * resources. */
 void output_put(struct buf *b, const struct offer *o, const char *uri, struct bytes_view said,
                 const char *failed);
 
-/* Did it say {"error": {"code": ..., "message": ...}}: that the request itself cannot be answered?
- */
+/* Return true if output is a JSON-RPC error, {"error": {"code": ..., "message": ...}}, and extract
+ * its code and message. */
 bool output_error(struct bytes_view said, int *ret_code, char ret_message[OUTPUT_MESSAGE_MAX]);
 
-/* End the call with all that: it said this, or failed. */
 struct call;
+
+/* Finish a call with the output of a command or Erlang function, converted to an MCP result or a
+ * JSON-RPC error. failure is NULL on success, or an error message. A failed tool yields a result
+ * with isError; any other failure yields a JSON-RPC error. */
 void output_tell(struct call *c, struct bytes_view said, const char *failed);
 
-/* A line of standard error: {"progress": 3, "total": 10, "message": "..."}, {"log": any, "level":
- * "warning"}, {"ask": method, "params": {...}}, {"changed": "tools"}, {"later": true}; NULL: it is
- * just text. To be released. */
+/* Parse a line of a command's stderr as one of these control messages:
+ *
+ *   {"progress": 3, "total": 10, "message": "..."}
+ *   {"log": any, "level": "warning"}
+ *   {"ask": method, "params": {...}}
+ *   {"changed": "tools"}
+ *   {"later": true}
+ *
+ * Returns a new reference, or NULL if the line is plain text. */
 json_t *output_line(const char *line, size_t len);
 
 #endif

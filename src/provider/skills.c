@@ -14,25 +14,25 @@
 
 static const char manifest[] = "SKILL.md";
 
-/* One file of the folder. */
+/* A file loaded from the skills directory. */
 struct file {
-	char *path;         /* below the folder; owned */
-	json_t *head;       /* of a SKILL.md; owned; else NULL */
-	json_t *entry;      /* its uri, digest and size, as its skill lists it; owned */
+	char *path;         /* relative to the skills directory; owned */
+	json_t *head;       /* NULL unless the file is a SKILL.md; owned */
+	json_t *entry;      /* URI, digest and size for the skill's resource list; owned */
 	struct buf content; /* owned */
 	bool offered;
 };
 
 struct skills {
 	struct provider provider;
-	struct file *files; /* in the order of the folder; owned */
+	struct file *files; /* in directory traversal order; owned */
 	size_t n;
-	size_t bytes; /* of all files */
+	size_t bytes; /* total size of all files */
 };
 
-/* --- Answers --------------------------------------------------------------------------------- */
+/* --- Call execution -------------------------------------------------------------------------- */
 
-/* Standard base64. NULL: out of memory. */
+/* Encode content as a JSON string in standard base64. Returns NULL if out of memory. */
 static json_t *blob_of(struct bytes_view content)
 {
 	const size_t len = (content.len + 2) / 3 * 4;
@@ -52,7 +52,7 @@ static json_t *contents_of(const struct offer *o)
 	const struct file *file = o->work;
 	const struct bytes_view content = buf_view(&file->content);
 	json_t *text = json_stringn(content.len == 0 ? "" : (const char *)content.at, content.len);
-	const char *key = text == NULL ? "blob" : "text"; /* what is no UTF-8 is no text */
+	const char *key = text == NULL ? "blob" : "text"; /* invalid UTF-8 is sent as a blob */
 
 	if (text == NULL)
 		text = blob_of(content);
@@ -78,14 +78,14 @@ static void begin(struct provider *p, struct call *c)
 	json_decref(result);
 }
 
-/* Each call ends before begin() returns. */
+/* There is nothing to cancel, because every call finishes before start_call() returns. */
 static void cancel(struct provider *p, struct call *c)
 {
 	(void)p;
 	(void)c;
 }
 
-/* --- What clients are told -------------------------------------------------------------------- */
+/* --- Catalog entries ------------------------------------------------------------------------- */
 
 static const char *leaf_of(const char *path)
 {
@@ -94,7 +94,8 @@ static const char *leaf_of(const char *path)
 	return slash == NULL ? path : slash + 1;
 }
 
-/* skill://PATH, with what a path of a URI cannot have as it stands (RFC 3986, section 3.3). */
+/* Append skill://PATH, percent-encoding characters not allowed in a URI path (RFC 3986, section
+ * 3.3). */
 static void put_uri(struct buf *b, const char *path)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -141,7 +142,7 @@ static const char *type_of(const struct file *f)
 	           : "text/plain";
 }
 
-/* Once, though it may belong to a skill within another one. */
+/* Add a file to the catalog as a resource. A file shared by nested skills is added only once. */
 static enum status offer_file(struct skills *s, struct file *f, struct catalog *into, char *why)
 {
 	struct offer_of o = {.kind = OFFER_RESOURCE, .provider = &s->provider, .work = f};
@@ -166,11 +167,12 @@ static enum status wrong(char *why, const char *what)
 	return ST_INVALID;
 }
 
-/* The skill of this SKILL.md, and all files beside and below it. */
+/* Add the skill defined by the SKILL.md file f to the catalog, with all files in its directory
+ * tree. */
 static enum status offer_skill(struct skills *s, struct file *f, struct catalog *into, char *why)
 {
 	struct offer_of o = {.kind = OFFER_SKILL, .provider = &s->provider, .work = f};
-	const size_t dir = strlen(f->path) - strlen(manifest); /* with its slash */
+	const size_t dir = strlen(f->path) - strlen(manifest); /* includes the slash */
 	const char *name = json_string_value(json_object_get(f->head, "name"));
 	const size_t len = strlen(name);
 	json_t *files = json_array();
@@ -199,7 +201,7 @@ static enum status offer_skill(struct skills *s, struct file *f, struct catalog 
 	return st;
 }
 
-/* --- The folder ------------------------------------------------------------------------------ */
+/* --- Directory scanning ---------------------------------------------------------------------- */
 
 static enum status read_content(const char *path, struct buf *ret, char *why)
 {
@@ -261,7 +263,8 @@ static enum status add_file(struct skills *s, const char *path, const char *belo
 	return st == ST_OK ? describe(f, why) : st;
 }
 
-/* Skills come from others: a link in one must not tell clients what else is on this host. */
+/* Return true if path resolves to a file under root. Skills come from third parties, so their
+ * symbolic links must not expose other files on this host. */
 static bool is_inside(const char *path, const char *root)
 {
 	char *file = realpath(path, NULL);
@@ -275,11 +278,12 @@ static bool is_inside(const char *path, const char *root)
 	return inside;
 }
 
-/* One thing on the way through the folder. */
+/* Process one entry of the directory traversal: load a regular file, skip a hidden one or report an
+ * error. */
 static enum status visit(struct skills *s, FTS *tree, FTSENT *at, const char *root, char *why)
 {
 	if (at->fts_level > 0 && at->fts_name[0] == '.') {
-		(void)fts_set(tree, at, FTS_SKIP); /* of editors and version control */
+		(void)fts_set(tree, at, FTS_SKIP); /* editor and version control files */
 		return ST_OK;
 	}
 	switch (at->fts_info) {

@@ -1,7 +1,8 @@
-/* Skills from a folder: github.com/modelcontextprotocol/ext-skills, agentskills.io/specification.
+/* Provider that serves skills from a directory. See github.com/modelcontextprotocol/ext-skills and
+ * agentskills.io/specification.
  *
- * Each folder with a SKILL.md is one, at any depth. Its files are read once, at the start, so that
- * what clients read is what they were told the digest of. */
+ * Each subdirectory that contains a SKILL.md is a skill, at any depth. Files are read once at
+ * startup, so that their contents always match the advertised digests. */
 #ifndef PROVIDER_SKILLS_H
 #define PROVIDER_SKILLS_H
 
@@ -11,18 +12,19 @@
 struct skills;
 
 enum {
-	SKILL_FILES_MAX = 512,       /* of one skill; these two by the specification */
-	SKILL_BYTES_MAX = 16 << 20,  /* of one skill */
-	SKILLS_FILE_MAX = 8 << 20,   /* bytes of one file: its answer fits into a message */
-	SKILLS_BYTES_MAX = 64 << 20, /* of all: they stay in memory */
+	SKILL_FILES_MAX = 512,       /* files per skill, as the specification requires */
+	SKILL_BYTES_MAX = 16 << 20,  /* bytes per skill, as the specification requires */
+	SKILLS_FILE_MAX = 8 << 20,   /* bytes per file, so that a response fits in a message */
+	SKILLS_BYTES_MAX = 64 << 20, /* total size of all files, which stay in memory */
 	SKILLS_WHY_MAX = 1024,
 };
 
-/* Read the folder and add its skills and their files to the catalog, which borrows them.
- * ST_INVALID, ST_NOT_FOUND, ST_LIMIT, ST_NOMEM: why names the file and the rule. */
+/* Load the skills under dir and add them and their files to the catalog, which borrows them from
+ * *ret. On failure, returns ST_INVALID, ST_NOT_FOUND, ST_IO, ST_LIMIT or ST_NOMEM, and error names
+ * the file and the cause. */
 CHECKED enum status skills_open(const char *folder, struct catalog *into, struct skills **ret,
                                 char why[SKILLS_WHY_MAX]);
-/* Works on NULL. */
+/* Free the skills provider and the files it has loaded. Accepts NULL. */
 void skills_free(struct skills *s);
 
 #endif

@@ -24,7 +24,7 @@ void course_note(struct course *c, uint64_t index, uint64_t bytes, int64_t now_u
 
 	if (c->n > 0 && index == c->now.index)
 		return;
-	/* A whole state took the old one's place: what was counted before does not go on. */
+	/* A snapshot has replaced the store, so the earlier samples are no longer comparable. */
 	if (c->n > 0 && (index < c->now.index || bytes < c->now.bytes))
 		c->n = 0;
 	c->now = m;
@@ -32,7 +32,8 @@ void course_note(struct course *c, uint64_t index, uint64_t bytes, int64_t now_u
 		add_mark(c, &m);
 }
 
-/* The first mark behind index; c->n: there is none. */
+/* Return the position of the first sample with a log index greater than index, or h->n if there is
+ * none. */
 static size_t mark_behind(const struct course *c, uint64_t index)
 {
 	size_t low = 0;
@@ -49,7 +50,8 @@ static size_t mark_behind(const struct course *c, uint64_t index)
 	return low;
 }
 
-/* Bytes from one mark on to an index, at the pace between it and another. */
+/* Estimate the bytes from the sample from to index, using the average entry size between the two
+ * samples. */
 static double paced(const struct course_mark *from, const struct course_mark *to, uint64_t index)
 {
 	const double entries = (double)to->index - (double)from->index;
@@ -58,7 +60,7 @@ static double paced(const struct course_mark *from, const struct course_mark *to
 	return entries == 0 ? 0 : ((double)index - (double)from->index) * bytes / entries;
 }
 
-/* On the scale of the marks; may be negative before the first of them. */
+/* Estimate the cumulative byte count at index. It may be negative before the first sample. */
 static double bytes_at(const struct course *c, uint64_t index)
 {
 	const struct course_mark *first = mark_at(c, 0);
@@ -92,7 +94,8 @@ int64_t course_age_us(const struct course *c, uint64_t index, int64_t now_us)
 	return age_us > 0 ? age_us : 0;
 }
 
-/* Its place; a free one or that of somebody who has gone if need be. */
+/* Return the named member's slot. A new member gets a free slot or the least recently updated
+ * one. */
 static struct course_member *place_of(struct course *c, const char *name)
 {
 	struct course_member *oldest = &c->members[0];

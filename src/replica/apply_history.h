@@ -1,6 +1,6 @@
-/* The course of the log as this node applied it: which index at what time, after how many bytes.
- * It tells how far behind, in bytes and in time, somebody is who stands at an older index, and how
- * fast members move. Pure. */
+/* Sampled history of when this node applied each Raft log index and how many bytes it had applied
+ * by then. Used to express a member's lag in bytes and time, and to estimate its apply rate.
+ * Performs no I/O. */
 #ifndef REPLICA_APPLY_HISTORY_H
 #define REPLICA_APPLY_HISTORY_H
 
@@ -10,48 +10,54 @@
 #include "cluster/limits.h"
 
 enum {
-	COURSE_MARKS = 4096,      /* a quarter of an hour of steady writes; longer with pauses */
-	COURSE_GAP_US = 200000,   /* between marks: finer than anybody reads */
-	COURSE_STEP_US = 1000000, /* members are looked at this often */
-	COURSE_STEPS = 5          /* a rate is that of the last few seconds */
+	COURSE_MARKS = 4096,      /* about 15 minutes of continuous writes */
+	COURSE_GAP_US = 200000,   /* minimum time between samples */
+	COURSE_STEP_US = 1000000, /* interval for sampling members */
+	COURSE_STEPS = 5          /* member samples that a rate is averaged over */
 };
 
+/* This node's progress in applying the Raft log at one point in time. */
 struct course_mark {
 	uint64_t index;
-	uint64_t bytes; /* of commands, from any zero on */
-	int64_t at_us;  /* when it was applied here */
+	uint64_t bytes; /* cumulative command bytes, from an arbitrary baseline */
+	int64_t at_us;  /* time at which this node applied the index */
 };
 
-/* Where a member stood at the last steps. */
+/* Ring buffer of one member's recent log indexes, used to calculate its apply rate. */
 struct course_member {
-	char name[NODE_NAME_MAX]; /* "": unused */
+	char name[NODE_NAME_MAX]; /* empty if the slot is unused */
 	uint64_t index[COURSE_STEPS];
 	int64_t at_us[COURSE_STEPS];
-	size_t n; /* steps noted so far */
+	size_t n; /* total samples recorded */
 };
 
+/* Recent progress of this node and the other members through the Raft log, used to estimate
+ * replication lag. Zero-initialize before use. */
 struct course {
-	struct course_mark marks[COURSE_MARKS]; /* a ring */
+	struct course_mark marks[COURSE_MARKS]; /* ring buffer */
 	size_t first;
 	size_t n;
-	struct course_mark now; /* the newest */
+	struct course_mark now; /* most recent position, even if not in the ring */
 	struct course_member members[MEMBERS_MAX];
 };
 
-/* This node has applied up to index. */
+/* Record that this node has applied the Raft log up to index. bytes is the cumulative size of the
+ * applied commands. The samples are reset if either value decreases. */
 void course_note(struct course *c, uint64_t index, uint64_t bytes, int64_t now_us);
 
-/* Bytes between two indexes, from <= to; estimated where nothing is remembered. */
+/* Estimate the command bytes between the log indexes from and to, by interpolating or extrapolating
+ * the samples. Returns 0 if to <= from or the history is empty. */
 uint64_t course_bytes(const struct course *c, uint64_t from, uint64_t to);
 
-/* For how long there has been more than index; 0: there is not. Beyond what is remembered: at
- * least so long. */
+/* Estimate the lag of a member at index: the microseconds since this node first applied a later
+ * entry, or 0 if it has not. The result is a lower bound if index predates the history. */
 int64_t course_age_us(const struct course *c, uint64_t index, int64_t now_us);
 
-/* A member stands at index: told once in COURSE_STEP_US. */
+/* Record the log index that the named member has reached. Call once every APPLY_HISTORY_POLL_US. */
 void course_step(struct course *c, const char *name, uint64_t index, int64_t now_us);
 
-/* Its bytes a second of late. */
+/* Return the rate at which the named member has recently applied the log, in bytes per second, or 0
+ * if there are too few samples. */
 double course_rate(const struct course *c, const char *name);
 
 #endif

@@ -5,15 +5,15 @@
 
 #include "replica/state.h"
 
-enum { CHANGES_KEPT = 64 }; /* events: a node that follows is never further behind */
+enum { CHANGES_KEPT = 64 }; /* events retained; subscribers never lag further */
 
 const struct session_id changes_session = {"erlmcp changes."};
-static const char protocol[] = "changes"; /* no client's */
+static const char protocol[] = "changes"; /* distinct from every client's protocol version */
 
 struct change {
 	struct state_call call;
 	struct state *state;
-	bool making; /* the session, for the first time */
+	bool making; /* the reserved session did not exist yet */
 	struct buf text;
 };
 

@@ -1,5 +1,5 @@
-/* What all nodes want to hear of at once: an event stream of a session that belongs to nobody. Who
- * follows it begins with its newest event. */
+/* Cluster-wide change notifications, stored as an event stream of a reserved session that belongs
+ * to no client. Subscribers start at the newest event. */
 #ifndef REPLICA_CHANGES_H
 #define REPLICA_CHANGES_H
 
@@ -8,11 +8,12 @@
 
 struct state;
 
+/* ID of the reserved session whose event stream carries cluster-wide change notifications. */
 extern const struct session_id changes_session;
 enum { CHANGES_STREAM = 1 };
 
-/* Tell it, from any thread with a state of its own. Copies. Not tried for long: a change that could
- * not be told is found by who looks. */
+/* Publish a change notification to all nodes. Copies text. Call from the thread that owns s.
+ * Delivery is best effort: if it fails, readers discover the change on their next query. */
 void changes_tell(struct state *s, struct bytes_view text);
 
 #endif

@@ -93,7 +93,7 @@ bool audit_round_waits(const struct audit_round *r)
 	return false;
 }
 
-/* --- The judgement ------------------------------------------------------------------- */
+/* --- Evaluation ------------------------------------------------------------------------------ */
 
 static bool is_same(const struct audit_node *a, const struct audit_node *b)
 {
@@ -207,7 +207,7 @@ size_t audit_round_agreeing(const struct audit_round *r, uint64_t ids[MEMBERS_MA
 	return n;
 }
 
-/* --- Objects ------------------------------------------------------------------------- */
+/* --- Object comparison ----------------------------------------------------------------------- */
 
 enum status audit_round_objects(struct audit_round *r, const char *name,
                                 const struct audit_message *m)
@@ -224,12 +224,14 @@ enum status audit_round_objects(struct audit_round *r, const char *name,
 	for (size_t i = 0; i < m->n; i++)
 		node->objects[i] = audit_next_object(&list);
 	node->n_objects = m->n;
-	/* Changed since the mark: what differs now may only be later. */
+	/* If the bucket has changed since the checkpoint, differences may be due to later
+	 * writes. */
 	node->told = m->digest == node->buckets[m->bucket];
 	return ST_OK;
 }
 
-/* Both lists are in order of the ids. */
+/* Record the objects in which one node differs from the reference replica. Both lists are sorted by
+ * ID. */
 static void compare_lists(struct audit_round *r, size_t at, unsigned bucket)
 {
 	const struct audit_node *truth = &r->nodes[r->truth];

@@ -1,9 +1,10 @@
-/* One comparison of all members at the index of one mark: who answered what, and what follows.
+/* State and evaluation of one consistency check, which compares all replicas at a digest
+ * checkpoint.
  *
- * Every compared member reports the digests that its changes kept (equal on all members at the same
- * index, or their histories differ) and what counting its memory anew found. The largest group of
- * voters with equal digests and sound memory is the truth; it is a majority or it is only the
- * largest. Pure: the caller sends, waits and acts. */
+ * Each member reports its incrementally maintained digests, which are equal at the same log index
+ * unless the replicas have diverged, and any corruption found by scrubbing its memory. The largest
+ * group of uncorrupted voters with equal digests is the reference; it is not necessarily a
+ * majority. Performs no I/O: the caller sends messages, handles timeouts and acts on the result. */
 #ifndef REPLICA_CONSISTENCY_H
 #define REPLICA_CONSISTENCY_H
 
@@ -12,105 +13,127 @@
 #include "replica/consistency_wire.h"
 
 enum {
-	AUDIT_BUCKETS_MAX = 16, /* differing buckets that are named, and looked into */
-	AUDIT_KEYS_MAX = 64     /* differing objects that are named */
+	AUDIT_BUCKETS_MAX = 16, /* divergent buckets inspected per check */
+	AUDIT_KEYS_MAX = 64     /* divergent objects reported per check */
 };
 
+/* Result of a replica consistency check for one member. The order matters: values after
+ * CONSISTENCY_EQUAL indicate a faulty replica. */
 enum audit_outcome {
-	AUDIT_UNREACHABLE, /* not in sight: not asked */
-	AUDIT_WAITING,     /* asked */
-	AUDIT_SILENT,      /* asked in vain */
-	AUDIT_NO_MARK,     /* it took over a later state meanwhile */
+	AUDIT_UNREACHABLE, /* no request was sent */
+	AUDIT_WAITING,     /* request sent, report outstanding */
+	AUDIT_SILENT,      /* request sent, but no report arrived */
+	AUDIT_NO_MARK,     /* the member has since installed a later snapshot */
 	AUDIT_EQUAL,
-	AUDIT_DIFFERS, /* from the truth */
-	AUDIT_DAMAGED, /* its memory changed by itself */
+	AUDIT_DIFFERS, /* digests differ from the reference replica's */
+	AUDIT_DAMAGED, /* a scrub found memory corruption */
 };
 
+/* One member's reported digests and outcome in a replica consistency check. */
 struct audit_node {
 	char name[NODE_NAME_MAX];
 	uint64_t raft_id;
 	bool self;
 	bool voter;
 	enum audit_outcome outcome;
-	uint64_t digest;    /* of the whole state at the mark */
-	uint64_t rest;      /* of what is not in buckets */
-	uint64_t sessions;  /* when it answered */
-	uint64_t *buckets;  /* at the mark; owned; NULL: no report */
-	unsigned n_damaged; /* buckets whose memory changed */
+	uint64_t digest;    /* digest of the whole store at the checkpoint */
+	uint64_t rest;      /* digest of the state outside the buckets */
+	uint64_t sessions;  /* session count at the time of the report */
+	/* bucket digests at the checkpoint, or NULL if not reported; owned */
+	uint64_t *buckets;
+	unsigned n_damaged; /* number of buckets with memory corruption */
 	size_t n_found;
-	struct object_digests found[AUDIT_FOUND_MAX]; /* in them */
-	struct object_digests *objects;               /* of the bucket looked into; owned */
+	struct object_digests found[AUDIT_FOUND_MAX]; /* in those buckets */
+	struct object_digests *objects;               /* contents of the bucket being inspected; owned */
 	size_t n_objects;
-	bool told;     /* objects are there, and those of the mark */
-	bool replaced; /* it was told to start over with the others' state */
+	bool told;     /* objects were received and are unchanged since the checkpoint */
+	bool replaced; /* the member was instructed to resync */
 };
 
+/* What a consistency check found wrong with one stored object on a member. */
 enum audit_fault {
-	AUDIT_CHANGED, /* its memory is not what it was */
-	AUDIT_OTHER,   /* another content than the truth's */
-	AUDIT_MISSING, /* the truth has it */
-	AUDIT_EXTRA,   /* the truth has not */
+	AUDIT_CHANGED, /* corrupted in memory */
+	AUDIT_OTHER,   /* contents differ from the reference replica's */
+	AUDIT_MISSING, /* present only on the reference replica */
+	AUDIT_EXTRA,   /* absent from the reference replica */
 };
 
+/* A stored object that a consistency check found to be divergent or corrupt on one member. */
 struct audit_key {
-	size_t node; /* whose */
+	size_t node; /* index into consistency_check.nodes */
 	enum audit_fault fault;
 	unsigned bucket;
 	unsigned kind; /* enum object_kind */
 	struct session_id id;
 };
 
+/* One comparison of all replicas' digests at the same log index. The reference is the largest group
+ * of uncorrupted voters with equal digests. */
 struct audit_round {
-	uint64_t number; /* of this round, at the asker */
-	uint64_t index;  /* of the mark */
+	uint64_t number; /* round number chosen by the initiator */
+	uint64_t index;  /* log index of the digest checkpoint */
 	size_t n;
 	struct audit_node nodes[MEMBERS_MAX];
-	size_t n_voters;    /* among them */
-	size_t truth;       /* a node of the largest group; SIZE_MAX: none */
-	size_t agreeing;    /* voters in that group */
-	bool majority;      /* they are more than half of the voters */
-	bool equal;         /* all compared ones are equal and sound */
-	bool rest;          /* what is not in buckets differs somewhere */
-	size_t compared;    /* nodes */
-	unsigned differing; /* buckets */
+	size_t n_voters;    /* number of voters in nodes */
+	size_t truth;       /* index of a node in the reference group, or SIZE_MAX */
+	size_t agreeing;    /* number of voters in the reference group */
+	bool majority;      /* the reference group is a majority of the voters */
+	bool equal;         /* no compared node is divergent or corrupt */
+	bool rest;          /* some node differs in the state outside the buckets */
+	size_t compared;    /* number of nodes compared */
+	unsigned differing; /* total number of divergent buckets */
 	size_t n_buckets;
-	unsigned buckets[AUDIT_BUCKETS_MAX]; /* the first of them */
+	unsigned buckets[AUDIT_BUCKETS_MAX]; /* the first n_buckets divergent buckets */
 	size_t n_keys;
 	struct audit_key keys[AUDIT_KEYS_MAX];
 };
 
-/* A fresh one; NULL: out of memory. */
+/* Allocate an empty consistency check with the given round number. Returns NULL if out of
+ * memory. */
 struct audit_round *audit_round_new(uint64_t number);
+
+/* Free a consistency check and the reports it has collected. Accepts NULL. */
 void audit_round_free(struct audit_round *r);
 
-/* Add a member that is, or is not, asked. */
+/* Add a member to the check and return its entry. A report is expected from it only if reachable is
+ * true. */
 struct audit_node *audit_round_add(struct audit_round *r, const char *name, bool asked);
-/* That one, or NULL. */
+/* Return the check's entry for the named member, or NULL if it has none. */
 struct audit_node *audit_round_node(struct audit_round *r, const char *name);
 
-/* A report came. ST_NOT_FOUND: it belongs to no question of this round; ST_NOMEM. */
+/* Record the digest report of the named member. Returns ST_OK, ST_NOT_FOUND if the report matches
+ * no outstanding request of this check, or ST_NOMEM. */
 CHECKED enum status audit_round_report(struct audit_round *r, const char *name,
                                        const struct audit_message *m);
-/* True while a member's report is awaited. */
+/* Return true if the check is still waiting for a member's digest report. */
 bool audit_round_waits(const struct audit_round *r);
 
-/* Whoever has not answered is silent; find the truth, who differs from it and where. */
+/* Evaluate the collected reports: mark members that have not replied, choose the largest group of
+ * agreeing voters as the reference, and find the members and buckets that differ from it. Call once
+ * per check. */
 void audit_round_judge(struct audit_round *r);
 
-/* The objects of a bucket came, as they are now. */
+/* Record the named member's current object digests for one bucket. Returns ST_OK, ST_NOMEM, or
+ * ST_NOT_FOUND if the message is for another round or the member has not reported bucket
+ * digests. */
 CHECKED enum status audit_round_objects(struct audit_round *r, const char *name,
                                         const struct audit_message *m);
-/* Compare what came of that bucket, and forget it. */
+/* Compare each member's object digests for bucket with the reference replica's, add the differences
+ * to check->findings and free the object lists. */
 void audit_round_compare(struct audit_round *r, unsigned bucket);
 
-/* True when this node's state should be replaced by the others': they are a majority that agrees,
- * and it differs or is damaged. */
+/* Return true if node must replace its state with the cluster's: it is divergent or corrupt, and a
+ * majority of the voters have equal digests. */
 bool audit_round_condemns(const struct audit_round *r, const struct audit_node *node);
 
-/* Raft ids of the voters that agree. Returns how many. */
+/* Fill ids with the Raft IDs of the largest group of uncorrupted voters with equal digests, and
+ * return their number. */
 size_t audit_round_agreeing(const struct audit_round *r, uint64_t ids[MEMBERS_MAX]);
 
+/* Return the static name of a member's check outcome for reports, such as "equal". */
 const char *audit_outcome_name(enum audit_outcome outcome);
+
+/* Return the static name of an object fault for reports, such as "missing". */
 const char *audit_fault_name(enum audit_fault fault);
 
 #endif

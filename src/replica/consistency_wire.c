@@ -4,8 +4,9 @@
 
 enum {
 	AUDIT_VERSION = 1,
-	OBJECT_BYTES = SESSION_ID_BYTES + 1 + 8 + 8, /* id, kind, digest, recounted */
-	SYNC_WORDS = 10,                             /* numbers of struct audit_sync */
+	/* ID, kind, stored and recomputed digest */
+	OBJECT_BYTES = SESSION_ID_BYTES + 1 + 8 + 8,
+	SYNC_WORDS = 10,                             /* uint64_t fields in struct replica_progress */
 };
 
 static_assert(sizeof(struct audit_sync) == SYNC_WORDS * sizeof(uint64_t), "all of it travels");
@@ -100,7 +101,7 @@ void audit_put_objects(struct buf *b, const struct audit_message *m,
 	put_objects(b, objects, n);
 }
 
-/* --- Reading ------------------------------------------------------------------------- */
+/* --- Decoding -------------------------------------------------------------------------------- */
 
 static enum status take_list(struct cursor *c, size_t n, size_t item, struct audit_message *m)
 {

@@ -1,8 +1,8 @@
-/* What members say to each other to compare their states and to tell how far they are.
+/* Peer messages for consistency checks and replication progress.
  *
- * Message format version 1, big-endian, behind the kind byte of the member channel:
- *   u8 version, u8 type, u64 round (the asker's number, echoed), then by type. Pure views: lists
- *   stay where they are and are read with a cursor. Bytes: doc/protocol/member-channel.md. */
+ * Format version 1 is big-endian and follows the member channel's kind byte: u8 version, u8 type,
+ * u64 round (chosen by the requester and echoed in the reply), then a type-specific body. Decoding
+ * does not copy lists; they are read in place with a cursor. See doc/protocol/member-channel.md. */
 #ifndef REPLICA_CONSISTENCY_WIRE_H
 #define REPLICA_CONSISTENCY_WIRE_H
 
@@ -16,81 +16,105 @@
 #include "store/digest_checkpoint.h"
 
 enum {
-	AUDIT_FOUND_MAX = 32,    /* damaged objects that are named: an operator reads a few */
-	AUDIT_OBJECTS_MAX = 4096 /* of one bucket in a message: four times those at 1 M sessions */
+	AUDIT_FOUND_MAX = 32,    /* corrupt objects per report; enough to diagnose */
+	AUDIT_OBJECTS_MAX = 4096 /* per message; 4 times a bucket at 1M sessions */
 };
 
-/* Values are part of the format: never renumber. */
+/* Types of peer messages for replica consistency checks. The values are part of the wire format;
+ * never renumber them. */
 enum audit_type {
-	AUDIT_ASK = 1,     /* your digests at the mark of this index, and recount your memory */
-	AUDIT_REPORT,      /* the answer */
-	AUDIT_ASK_OBJECTS, /* the objects of this bucket */
-	AUDIT_OBJECTS,     /* the answer */
-	AUDIT_VERDICT,     /* your state differs from that of these voters, who agree */
-	AUDIT_CALL,        /* compare us all, now: my memory is damaged */
-	AUDIT_ASK_SYNC,    /* how far are you? */
-	AUDIT_SYNC,        /* the answer */
+	AUDIT_ASK = 1,     /* scrub, then report the digests at a checkpoint */
+	AUDIT_REPORT,      /* reply to GET_REPORT */
+	AUDIT_ASK_OBJECTS, /* list the object digests of one bucket */
+	AUDIT_OBJECTS,     /* reply to GET_OBJECTS */
+	AUDIT_VERDICT,     /* the digests on which the listed voters agree */
+	AUDIT_CALL,        /* the sender is corrupt and requests a check */
+	AUDIT_ASK_SYNC,    /* report replication progress */
+	AUDIT_SYNC,        /* reply to GET_PROGRESS */
 	AUDIT_TYPES
 };
 
+/* Whether a member still has the digest checkpoint that a consistency check requested. */
 enum audit_standing {
-	AUDIT_MARKED, /* these are the digests at that index */
-	AUDIT_GONE,   /* not known: a state at a later index took the place of that one */
+	AUDIT_MARKED, /* the report contains the digests at that index */
+	AUDIT_GONE,   /* superseded by a state at a later index */
 	AUDIT_STANDINGS
 };
 
-/* How far a member is. */
+/* One member's progress in applying the Raft log and fetching snapshots. The fields are sent to
+ * peers in this order. */
 struct audit_sync {
 	uint64_t applied;        /* index of the last applied entry */
-	uint64_t state_version;  /* of its state */
-	uint64_t newest_version; /* that it understands */
-	uint64_t fetching;       /* index of the state that is being fetched; 0: none is */
-	uint64_t bytes_all;      /* of that state */
-	uint64_t bytes_done;     /* of these, here and checked */
-	uint64_t elapsed_ms;     /* since that began */
-	uint64_t fetched;        /* transfers that ended well since the process started */
-	uint64_t verified;       /* index at which its state was last found equal; 0: never */
-	uint64_t digest;         /* of the state then */
+	uint64_t state_version;  /* version of the member's store */
+	uint64_t newest_version; /* newest state version it supports */
+	uint64_t fetching;       /* index of the snapshot being fetched, or 0 if none */
+	uint64_t bytes_all;      /* size of that snapshot */
+	uint64_t bytes_done;     /* bytes received and verified */
+	uint64_t elapsed_ms;     /* time since the transfer started */
+	uint64_t fetched;        /* successful transfers since the process started */
+	uint64_t verified;       /* index of the last consistency check passed, or 0 if none */
+	uint64_t digest;         /* store digest at verified_index */
 };
 
+/* A decoded peer message for a consistency check or progress query. Each field lists the message
+ * types that use it. The cursors point into the input buffer. */
 struct audit_message {
 	enum audit_type type;
-	uint64_t round;               /* the asker's number */
-	uint64_t index;               /* ASK, REPORT, VERDICT: of the mark; OBJECTS: of the state */
+	uint64_t round;               /* chosen by the requester, echoed in the reply */
+	uint64_t index;               /* GET_REPORT, REPORT, RESULT: checkpoint index; OBJECTS: store index */
 	enum audit_standing standing; /* REPORT */
-	uint64_t digest;              /* REPORT, VERDICT: whole state; OBJECTS: of the bucket */
-	uint64_t rest;                /* REPORT, VERDICT: what is not in buckets */
-	uint64_t sessions;            /* REPORT */
-	unsigned n_damaged;           /* REPORT: buckets whose memory changed by itself */
-	unsigned bucket;              /* ASK_OBJECTS, OBJECTS */
-	struct cursor list;           /* REPORT: damaged objects; OBJECTS: all; VERDICT: raft ids */
-	size_t n;                     /* items in list */
-	struct cursor buckets;        /* REPORT that is MARKED: STORE_BUCKETS digests */
-	struct audit_sync sync;       /* SYNC */
+	uint64_t digest;              /* REPORT, RESULT: store digest; OBJECTS: bucket digest */
+	uint64_t rest;                /* REPORT, RESULT: digest of the state outside the buckets */
+	uint64_t sessions;            /* REPORT: session count */
+	unsigned n_damaged;           /* REPORT */
+	unsigned bucket;              /* GET_OBJECTS, OBJECTS */
+	/* REPORT: corrupt objects; OBJECTS: all objects; RESULT: Raft IDs */
+	struct cursor list;
+	size_t n;                     /* number of items in list */
+	struct cursor buckets;        /* REPORT with a checkpoint: STORE_BUCKETS digests */
+	struct audit_sync sync;       /* PROGRESS */
 };
 
-/* Encoders; what they write is appended to b. */
+/* Append to b a request that the peer scrub its store and report its digests for the checkpoint at
+ * index. */
 void audit_put_ask(struct buf *b, uint64_t round, uint64_t index);
+
+/* Append to b a request for the digests of all objects in one store bucket. */
 void audit_put_ask_objects(struct buf *b, uint64_t round, unsigned bucket);
+
+/* Append to b a request that the peer start a consistency check. A node sends this after detecting
+ * corruption in its own memory. */
 void audit_put_call(struct buf *b, uint64_t round);
+
+/* Append to b a request for the peer's replication progress. The reply echoes round. */
 void audit_put_ask_sync(struct buf *b, uint64_t round);
+
+/* Append to b a reply with this node's replication progress. round is taken from the request. */
 void audit_put_sync(struct buf *b, uint64_t round, const struct audit_sync *sync);
-/* m: index, digest, rest; ids: of the voters that agree, at most MEMBERS_MAX. */
+/* Append to b the result of a consistency check, using the round, index, digest and meta_digest of
+ * m. ids holds the Raft IDs of the n voters that agree on these digests, at most MEMBERS_MAX. */
 void audit_put_verdict(struct buf *b, const struct audit_message *m, const uint64_t *ids, size_t n);
-/* m: all but the lists; found: n_found of them, at most AUDIT_FOUND_MAX; mark: NULL when GONE. */
+/* Append to b this node's report for a consistency check, using the round, index, sessions and
+ * n_corrupt_buckets of m. corrupt lists at most CONSISTENCY_CORRUPT_MAX objects found by the scrub.
+ * checkpoint supplies the digests, or is NULL if it is no longer available. */
 void audit_put_report(struct buf *b, const struct audit_message *m,
                       const struct object_digests *found, size_t n_found,
                       const struct store_mark *mark);
-/* m: round, index, digest, bucket; at most AUDIT_OBJECTS_MAX. */
+/* Append to b a reply that lists the n object digests of one bucket, at most
+ * CONSISTENCY_OBJECTS_MAX. Uses the round, index, digest and bucket of m. */
 void audit_put_objects(struct buf *b, const struct audit_message *m,
                        const struct object_digests *objects, size_t n);
 
-/* Read one message. ST_MALFORMED: cut short, too long or impossible; ST_UNSUPPORTED: another
- * version or a type of a later one. */
+/* Decode one consistency message. The cursors in *ret point into bytes. Returns ST_MALFORMED if the
+ * message is truncated, too long or invalid, and ST_UNSUPPORTED for an unknown version or type. */
 CHECKED enum status audit_decode(const uint8_t *bytes, size_t len, struct audit_message *ret);
 
-/* The next item of a list that audit_decode() measured. */
+/* Read the next object's digests from a list validated by consistency_decode(). The list must not
+ * be exhausted. */
 struct object_digests audit_next_object(struct cursor *list);
+
+/* Read the next bucket digest or Raft ID from a list validated by consistency_decode(). The list
+ * must not be exhausted. */
 uint64_t audit_next_u64(struct cursor *list);
 
 #endif

@@ -8,10 +8,10 @@
 #include "store/watch.h"
 
 enum {
-	MEMBER_MESSAGE_MAX = 4 << 20, /* the largest are entries of the log: well below that */
-	NOTE_MAX = 4096,              /* text of one event */
-	RUN_ROUNDS_MAX = 64,          /* turns until one core_run() gives the loop back */
-	WATCHERS_US = 2000,           /* on who watches, in each of these: a tenth of a heartbeat */
+	MEMBER_MESSAGE_MAX = 4 << 20, /* bytes; well above the largest log entry message */
+	NOTE_MAX = 4096,              /* bytes of text per event */
+	RUN_ROUNDS_MAX = 64,          /* before core_run() yields to the event loop */
+	WATCHERS_US = 2000,           /* per core_run(); a tenth of the heartbeat interval */
 };
 
 void core_emit(struct core *c, const struct core_event *ev)
@@ -51,7 +51,7 @@ struct cluster_event core_cluster_event(struct core *c, enum cluster_event_type 
 	return ev;
 }
 
-/* Every message begins in c->out: its channel, then what the room behind it says. */
+/* Start a peer message in c->out by writing its channel byte. The caller appends the payload. */
 static void begin_message(struct core *c, enum member_channel channel)
 {
 	buf_reset(&c->out);
@@ -104,7 +104,7 @@ static void send_raft(void *arg, uint64_t raft_id, const char *name, const uint8
 	struct core *c = arg;
 	const uint64_t there = cluster_peer_id(c->cluster, name);
 
-	/* Not for another incarnation under that name: the one meant lost its disk. */
+	/* Drop the message if the recipient lost its disk and a new incarnation has its name. */
 	if (there != 0 && there != raft_id)
 		return;
 	core_send(c, name, CHANNEL_RAFT, traffic, bytes, len);
@@ -147,7 +147,8 @@ static void tell_trace(void *arg, int level, const char *text)
 	core_emit(arg, &ev);
 }
 
-/* A data directory is one member's: under another name it would speak for somebody else. */
+/* Verify that the data directory belongs to this node's name. Otherwise the node would impersonate
+ * another member. */
 static enum status check_name(struct core *c, const char **why)
 {
 	size_t i;
@@ -252,7 +253,8 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	                      (int64_t)config->election_max_ms * 500,
 	                      config->cluster.detection_us * 2);
 	requests_init(&c->requests);
-	/* A leader's late answer to the process before this one must not fit a request of ours. */
+	/* Start at a random ID so that late replies to the previous process match no new
+	 * request. */
 	c->requests.next_id = c->origin;
 	serve_init(&c->serve);
 	housekeeping_init(&c->housekeeping);
@@ -276,10 +278,10 @@ enum status core_start(struct core *c, const char **why)
 
 	if (id->state == IDENTITY_EMPTY)
 		return ST_OK;
-	/* A founder whose process died between its record and its first entry bootstraps again:
-	 * the record is the same, so the entry is too. */
+	/* A bootstrap member that crashed between persisting its identity and writing its first log
+	 * entry bootstraps again. The same identity record produces the same entry. */
 	st = core_start_consensus(c, id->state == IDENTITY_FOUNDER && !id->logged, why);
-	/* Without the entries that it acknowledged it must not vote under its old identity. */
+	/* A node that has lost acknowledged entries must not vote under its old identity. */
 	if (st == ST_OK && id->logged && c->view.last_stored == 0) {
 		*why = "the log is empty, but this node has stored entries in it";
 		st = ST_CORRUPT;
@@ -326,14 +328,14 @@ void core_step(struct core *c, const struct cluster_event *ev)
 	core_perform(c, &actions);
 }
 
-/* Tell when another member leads, or nobody. */
+/* Emit CORE_EV_LEADER if a new leader was elected or the leader was lost. */
 static void note_leader(struct core *c)
 {
 	struct core_event ev = {.type = CORE_LEADER, .term = c->view.term, .text = ""};
 
 	if (c->view.leader_id == c->noted_leader && c->view.term == c->noted_term)
 		return;
-	/* A term without a leader yet is a candidacy, not news. */
+	/* Do not report term changes while an election is still in progress. */
 	if (c->view.leader_id == 0 && c->noted_leader == 0)
 		return;
 	c->noted_leader = c->view.leader_id;
@@ -344,7 +346,8 @@ static void note_leader(struct core *c)
 	core_emit(c, &ev);
 }
 
-/* One turn: what consensus did is shown to the cluster, what clients asked is sent. */
+/* Run one iteration: pass Raft's progress to the cluster state machine, then send and complete
+ * pending requests. */
 static void turn(struct core *c)
 {
 	int64_t now_us = c->ops.now_us(c->ops.arg);
@@ -389,8 +392,8 @@ static void turn(struct core *c)
 	requests_deliver(&c->requests);
 }
 
-/* Thousands may watch one object, and one of them may copy 16 MiB: the links have to have their
- * turns meanwhile. */
+/* Deliver watch notifications for up to WATCH_BUDGET_US. An object may have thousands of watchers,
+ * and one watcher may copy 16 MiB, so an unbounded loop would starve the peer links. */
 static void tell_watchers(struct core *c)
 {
 	const int64_t until_us = c->ops.now_us(c->ops.arg) + WATCHERS_US;
@@ -452,10 +455,10 @@ int64_t core_log_ms(struct core *c)
 bool core_reads_valid(struct core *c)
 {
 	if (!c->config.reads_by_lease)
-		return true; /* confirmed by a round: no clock is involved */
+		return true; /* quorum-confirmed reads do not depend on a clock */
 	core_sample(c);
 	if (c->view.role != ROLE_LEADER)
-		return true; /* a follower's reads are always confirmed by a round */
+		return true; /* follower reads are always quorum-confirmed */
 	return c->view.term_committed &&
 	       cluster_may_serve(c->cluster, &c->view, c->ops.now_us(c->ops.arg));
 }

@@ -1,13 +1,14 @@
-/* One node without its sockets: cluster, consensus and sessions wired together.
+/* The sans-I/O core of a replica, which connects the cluster state machine, Raft and the store.
  *
- * Everything here runs on one thread and takes time, randomness, the network and durable
- * writes from core_ops, so that the simulator drives the very same wiring as production.
+ * All functions run on one thread. Time, randomness, networking and durable writes come from
+ * core_ops, so the simulator runs the same code as production.
  *
- * Life of a write: core_write() -> the leader proposes it (forwarded when that is another
- * member) -> committed by a majority -> applied -> done callback. Life of a read: core_read()
- * -> the leader notes its commit index and confirms its leadership in one round for all reads
- * that wait -> this node has applied that index -> done callback, in which the caller queries
- * the store. See doc/decisions/0001-confirmed-replies.md. */
+ * A write starts with core_write() and is forwarded to the leader if necessary. The leader proposes
+ * it, and the callback runs once it is committed and applied.
+ *
+ * A read starts with core_read(). The leader records its commit index and confirms its leadership
+ * in one round for all waiting reads. Once this node has applied that index, the callback runs and
+ * may query the store. See doc/decisions/0001-confirmed-replies.md. */
 #ifndef REPLICA_CORE_H
 #define REPLICA_CORE_H
 
@@ -22,139 +23,174 @@
 
 struct core;
 
+/* Events that the replica reports through core_ops.on_event. The fields of struct core_event that
+ * each one sets are in parentheses. */
 enum core_event_type {
-	CORE_STATE,     /* life cycle moved: from, to, reachable, needed, text */
-	CORE_MEMBER,    /* peer heard again (up) or lost (!up) */
-	CORE_LEADER,    /* leader changed: peer is its name or "", term */
-	CORE_VOTE,      /* this node votes: peer is for whom, term */
-	CORE_ORPHANED,  /* the process that led this node is dead, so it stands for election: peer,
-	                   term */
-	CORE_MAJORITY,  /* a member is away, and a majority has confirmed the leader since */
-	CORE_PAUSED,    /* this process did not run for span_us, and what follows comes of that */
-	CORE_COUNTDOWN, /* minority countdown began (up) or was aborted (!up) */
-	CORE_SHUTDOWN,  /* countdown over; force tells whether the node stops */
-	CORE_ALARM,     /* raised (up) or cleared (!up): text */
-	CORE_FOUNDED,   /* identity changed: text */
-	CORE_CHANGE,    /* leader: a step of a change of the members: text, peer */
-	CORE_SYNC,      /* a state is being fetched (up), or that ended: text */
-	CORE_SNAPSHOTTER, /* a snapshot of this node's own state is complete: text */
-	CORE_TRACE,       /* diagnosis: level (1 error .. 5 trace), text */
-	CORE_FATAL,       /* the node cannot go on safely: text */
-	CORE_REFUSED,     /* the cluster's state is newer than what this node takes: text */
+	CORE_STATE,     /* cluster state changed (from, to, reachable, needed, text) */
+	CORE_MEMBER,    /* a peer became reachable or unreachable (peer, up) */
+	CORE_LEADER,    /* the leader changed; peer is "" if there is none (peer, term) */
+	CORE_VOTE,      /* this node voted for a candidate (peer, term) */
+	CORE_ORPHANED,  /* the leader exited, so this node starts an election (peer, term) */
+	CORE_MAJORITY,  /* a quorum confirmed the leader after a member became unreachable */
+	CORE_PAUSED,    /* this process stalled, causing the events that follow (span_us) */
+	CORE_COUNTDOWN, /* minority shutdown countdown started or was canceled (up) */
+	CORE_SHUTDOWN,  /* the countdown expired; the node stops if force is set */
+	CORE_ALARM,     /* an alarm was raised or cleared (alarm, up, text) */
+	CORE_FOUNDED,   /* the node's identity changed (text) */
+	CORE_CHANGE,    /* this leader started a membership change step (peer, text) */
+	CORE_SYNC,      /* a snapshot transfer is running or has ended (up, text) */
+	CORE_SNAPSHOTTER, /* a local snapshot is complete (text) */
+	CORE_TRACE,       /* diagnostic message, from 1 = error to 5 = trace (level, text) */
+	CORE_FATAL,       /* the node cannot continue safely (text) */
+	CORE_REFUSED,     /* the cluster's state version is too new for this node (text) */
 };
 
+/* An event reported by the replica, such as a leader change or an alarm. type determines which
+ * fields are set. */
 struct core_event {
 	enum core_event_type type;
-	enum alarm alarm; /* ALARM: which */
+	enum alarm alarm; /* ALARM: the alarm raised or cleared */
 	enum cluster_state from;
 	enum cluster_state to;
 	bool up;
-	bool force; /* SHUTDOWN: the node stops; a lost MEMBER: its process is dead */
+	/* SHUTDOWN: the node stops; MEMBER down: the peer is known to have exited */
+	bool force;
 	int level;
-	int64_t span_us; /* PAUSED; a lost MEMBER: its silence; COUNTDOWN: what is left */
-	int64_t work_us; /* PAUSED: so much of it went into what the step before wanted done */
+	/* STALLED: duration; MEMBER down: idle time; COUNTDOWN: time remaining */
+	int64_t span_us;
+	int64_t work_us; /* STALLED: part of span_us spent on the previous step's actions */
 	unsigned reachable;
 	unsigned needed;
 	uint64_t term;
-	const char *peer; /* during the call */
-	const char *text; /* during the call */
+	const char *peer; /* valid only during the callback */
+	const char *text; /* valid only during the callback */
 };
 
+/* Clock, randomness, network and storage callbacks that the node or the simulator supplies to the
+ * replica core. Each receives arg. */
 struct core_ops {
 	void *arg;
-	int64_t (*now_us)(void *arg);  /* CLOCK_BOOTTIME, fresh */
+	int64_t (*now_us)(void *arg);  /* current CLOCK_BOOTTIME, not cached */
 	int64_t (*wall_ms)(void *arg); /* milliseconds since the epoch */
 	uint64_t (*random)(void *arg); /* from the operating system, or a simulator's seed */
 	void (*send)(void *arg, const char *peer, enum traffic traffic, const uint8_t *bytes,
 	             size_t len);
-	/* Bytes of normal messages that the link to this node has not taken yet. NULL: links take
-	 * everything at once. */
+	/* Return the bytes of normal-priority messages still queued for peer. May be NULL if links
+	 * never queue. */
 	size_t (*backlog)(void *arg, const char *peer);
-	/* Write durably before returning. A failure is fatal to the node. */
+	/* Write the identity durably before returning. A failure is fatal to the node. */
 	enum status (*persist)(void *arg, const struct identity *id);
-	/* For what nothing relies on: in order with persist(), but nobody waits, or hears of a
-	 * failure. NULL: persist() will do. */
+	/* Write a noncritical identity update in the background, in order with persist(). Failures
+	 * are not reported. If NULL, persist() is used. */
 	void (*persist_soon)(void *arg, const struct identity *id);
-	/* Move this incarnation's raft data aside and restart the process as an empty one. */
+	/* Move this incarnation's Raft data aside and restart the process as an empty node. */
 	void (*reset)(void *arg, const char *why);
 	void (*event)(void *arg, const struct core_event *ev);
-	/* Bytes of the state that core_start() has read, of all. NULL: nobody wants to know. */
+	/* Report how many bytes of the stored state core_start() has loaded. May be NULL. */
 	void (*loading)(void *arg, uint64_t done, uint64_t all);
-	/* Keep a link to this node from now on, or no longer: beside the expected members, which
-	 * are kept for ever. NULL: all nodes are linked. */
+	/* Start or stop maintaining a link to peer. Links to the expected members are always
+	 * maintained. May be NULL if all nodes are connected. */
 	void (*keep)(void *arg, const char *peer, bool keep);
-	/* What this node says of itself to the others, beside its state and sessions, which are in
-	 * *ret. NULL: nothing. */
+	/* Complete the status report that this node sends to its peers. The state and session count
+	 * are already set in *ret. May be NULL. */
 	void (*report)(void *arg, struct member_report *ret);
 };
 
+/* Cluster, Raft and store settings of one replica. */
 struct core_config {
 	struct cluster_config cluster;
 	unsigned election_ms;
-	unsigned election_max_ms; /* bound of every randomized timeout: twice the largest base */
+	/* upper bound on randomized timeouts: twice the largest base */
+	unsigned election_max_ms;
 	unsigned heartbeat_ms;
 	unsigned snapshot_threshold;
 	unsigned snapshot_trailing;
-	uint64_t snapshot_bytes; /* as in consensus_config ... */
-	uint64_t mark_bytes;     /* ... */
-	uint32_t block_bytes;    /* ... */
-	bool trace;          /* tell CORE_TRACE of consensus: costs formatting for each message */
-	bool reads_by_lease; /* reads = lease: local reads on the leader under its lease */
+	uint64_t snapshot_bytes; /* command bytes between snapshots; 0 to count only entries */
+	uint64_t mark_bytes;     /* command bytes between commit checkpoints */
+	uint32_t block_bytes;    /* snapshot bytes fetched per message; 0 for the maximum */
+	bool trace;          /* emit Raft trace events, at the cost of formatting each message */
+	/* reads = lease: the leader serves reads locally under its lease */
+	bool reads_by_lease;
 	int64_t request_timeout_us;
-	int64_t audit_us; /* the leader compares all members this often; 0: only when asked */
-	int64_t scrub_us; /* each node counts its whole state anew in this time; 0: never */
-	struct store_limits limits; /* of the state, while this node leads; 0: as they are */
+	int64_t audit_us; /* time between checks; 0 for on demand only */
+	int64_t scrub_us; /* time to scrub the whole store; 0 disables it */
+	/* store limits to set while leader; 0 leaves them unchanged */
+	struct store_limits limits;
 };
 
-/* Make a node's core. Copies config and ops; borrows what disks names for its life. ST_INVALID with
- * *fault. */
+/* Create a replica core. Copies config and ops; the objects that disks refers to must outlive the
+ * core. Returns ST_OK, ST_NOMEM, or ST_INVALID with details in *fault. */
 CHECKED enum status core_new(const struct core_config *config, const struct core_ops *ops,
                              const struct identity *identity, const struct consensus_disks *disks,
                              struct fault *fault, struct core **ret);
 
-/* Start: a node with an identity loads its log. ST_CORRUPT / ST_IO with *why. */
+/* Start the replica, loading its Raft log if the node already has an identity. On failure, returns
+ * an error such as ST_CORRUPT or ST_IO with a description in *reason. */
 CHECKED enum status core_start(struct core *c, const char **why);
 
-/* Fail all requests and stop consensus; closed_cb when nothing is in flight any more. */
+/* Fail all pending requests and stop Raft. closed_cb is called once no operation is in flight,
+ * possibly before this returns. */
 void core_close(struct core *c, void (*closed_cb)(void *arg), void *arg);
+
+/* Free the replica and its store. If it was started, core_close() must have completed. Accepts
+ * NULL. */
 void core_free(struct core *c);
 
+/* Notify the replica that a link to peer was established. epoch distinguishes successive links to
+ * the same peer. */
 void core_link_up(struct core *c, const char *peer, uint64_t epoch);
+
+/* Notify the replica that the link to peer identified by epoch was closed. */
 void core_link_down(struct core *c, const char *peer, uint64_t epoch);
-/* A life line runs beside that link; its other system says that no process there holds it. */
+/* Notify the replica that a liveness connection, which detects the peer's exit, is open next to the
+ * link identified by epoch. Ignored with reads = lease. */
 void core_link_life(struct core *c, const char *peer, uint64_t epoch, const struct link_ends *ends);
+
+/* Notify the replica that the process of peer has exited, as detected by the liveness connection of
+ * the link identified by epoch. */
 void core_link_dead(struct core *c, const char *peer, uint64_t epoch);
-/* It was reached, and one of the two refuses the other. */
+/* Notify the replica that peer was reached, but one of the two nodes rejected the connection for
+ * the given reason. */
 void core_link_refused(struct core *c, const char *peer, enum node_refusal why);
+
+/* Process a member channel message received from peer on the link identified by epoch. */
 void core_message(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
                   size_t len);
 
-/* A node that is not linked as a member sent this. When it is a member's message it takes us for
- * a member of its own. */
+/* Process a message from a node that is not connected as a member. A valid cluster message
+ * indicates that the sender considers this node part of its own cluster; anything else is
+ * ignored. */
 void core_stranger(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
 
-/* The earliest time at which core_run() must be called again. */
+/* Return the time at which core_run() is next due, on the core_ops.now_us clock, or 0 if work is
+ * already pending. */
 int64_t core_deadline_us(const struct core *c);
 
-/* Do what is due, and send what the events since the last call have gathered (proposals, read
- * rounds): called once in every turn of the loop, before it waits. Returns core_deadline_us() as
- * it is then. */
+/* Run expired timers and send the proposals and read confirmation rounds batched since the last
+ * call. Call once per event loop iteration, before blocking. Returns the time at which it must be
+ * called again. */
 int64_t core_run(struct core *c);
 
-/* Ends a request. ST_OK: for a write, result is what store_apply() gave; for a read, the store
- * may be queried now. ST_FENCED: refused, nothing happened. ST_UNKNOWN: a write may have
- * happened. ST_TIMEOUT / ST_NO_LEADER: a read was not confirmed in time. */
+/* Completion callback for core_write() and core_read(). st is one of:
+ *
+ * - ST_OK: for a write, result is the output of store_apply(); for a read, query the store now.
+ * - ST_FENCED: the request was rejected and had no effect.
+ * - ST_UNKNOWN: the write may or may not have been committed.
+ * - ST_TIMEOUT or ST_NO_LEADER: the read was not confirmed in time. */
 typedef void (*core_done_cb)(void *arg, enum status st, const uint8_t *result, size_t len);
 
-/* Replicate one command that command_check() accepts; its origin and times are set here. Copies
- * bytes. The callback comes exactly once, never from within this call. ST_BUSY: as many as can be
- * are pending, and there will be no callback. */
+/* Replicate one store command, which must pass command_check(). Copies bytes and sets the command's
+ * origin and timestamps. On ST_OK, cb is called exactly once, never before this returns. Returns
+ * ST_BUSY, without calling cb, if too many requests are pending. */
 CHECKED enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_done_cb cb,
                                void *arg);
-/* The same for a read. confirm: by a round even under reads = lease. */
+/* Start a linearizable read; query the store in cb if it reports success. confirm forces a quorum
+ * confirmation round even with reads = lease. On ST_OK, cb is called exactly once, never before
+ * this returns. Returns ST_BUSY, without calling cb, if too many requests are pending. */
 CHECKED enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg);
 
-/* Who watches objects of the store is told in each turn: store/watch.h. */
+/* Return the registry of watches on store objects (see store/watch.h). core_run() delivers their
+ * notifications. */
 struct watches *core_watches(struct core *c);
 
 /* A session was used by a read: if it has a time to live, that begins anew. Written
@@ -164,88 +200,113 @@ void core_used(struct core *c, const struct session_id *id);
 /* This process among all that ever ran: the origin of its commands, the owner of its sessions. */
 uint64_t core_origin(const struct core *c);
 
-/* The same in members' heartbeats, and what is known here of another such process. */
+/* Return the ID that identifies this run of the node's process in cluster heartbeats. */
 uint64_t core_process(const struct core *c);
+
+/* Return what this node knows about the liveness of a member's process. process is that member's
+ * core_process_id(). */
 enum cluster_sight core_sight(const struct core *c, uint64_t process);
 
-/* With reads = lease: true when what was just read from the store may be told, because the
- * leader's lease held after it was read. Ask before replying; when false, read again. Always
- * true for confirmed reads. */
+/* Return true if data just read from the store may be sent to the client. With reads = lease, this
+ * checks that the leader's lease still holds: call it between reading and replying, and repeat the
+ * read if it fails. Always true for quorum-confirmed reads. */
 bool core_reads_valid(struct core *c);
 
+/* Return the local copy of the replicated store, owned by c. It may be stale; use core_read() for
+ * linearizable reads. */
 struct store *core_store(struct core *c);
+
+/* Return this node's persistent identity, including its cluster ID and Raft ID. It is owned by
+ * c. */
 const struct identity *core_identity(const struct core *c);
+
+/* Fill *status with this node's view of the cluster and *raft with its Raft state. */
 void core_status(const struct core *c, struct cluster_status *status, struct raft_view *raft);
 
-/* Why this node is in its state now, with what that is decided from. */
 struct cluster_explanation;
+
+/* Fill *ret with the reason for this node's current cluster state and the inputs to that
+ * decision. */
 void core_explain(const struct core *c, struct cluster_explanation *ret);
 
-/* What a member last said of itself; of this node, too. */
+/* The latest status report from one cluster member, which may be this node. */
 struct core_report {
 	char name[NODE_NAME_MAX];
 	int64_t heard_us; /* CLOCK_BOOTTIME */
 	struct member_report said;
 };
 
-/* NULL: it has said nothing: it is of an early release, or was never heard. Until the next
- * core_run(). */
+/* Return the named member's latest status report, valid until the next core_run(). Returns NULL if
+ * it has sent none, because it runs an older release or was never reachable. */
 const struct core_report *core_report(const struct core *c, const char *name);
-/* This node has news of itself: the others hear of it in the next turn. */
+/* Send this node's updated status report to its peers in the next event loop iteration. */
 void core_report_soon(struct core *c);
 
-/* How a member's clock differs from this node's. */
+/* Return the estimated offset between the named member's clock and this node's. */
 struct clock_offset core_clock(const struct core *c, const char *name);
 
-/* The disks, as the alarm about them says it. */
+/* Disk space condition, as reported by the disk space alarm. */
 enum core_disk {
 	CORE_DISK_ENOUGH,
-	CORE_DISK_SHORT, /* this node's has no space in reserve */
-	CORE_DISK_FULL,  /* leader: a majority's have none, so writes are refused */
+	CORE_DISK_SHORT, /* this node has no reserve space left */
+	CORE_DISK_FULL,  /* leader only: a majority is out of space, so writes are rejected */
 };
 
+/* Return whether disk space is sufficient, low on this node, or exhausted on a majority of the
+ * voters. */
 enum core_disk core_disk_space(const struct core *c);
-/* What this node has on its disk is lost when it stops: it does not count for those who store. */
+/* Set whether this node's on-disk data will be lost when it stops. While set, the node is not
+ * counted among the members that can store entries. */
 void core_disk_gone(struct core *c, bool gone);
 
-/* The disk does not answer, or it does again. Until then this node neither votes nor leads for
- * long: see consensus_disk_hangs(). */
+/* Set whether the disk is unresponsive. While it is, this node does not vote and does not remain
+ * leader for long. See consensus_disk_hangs(). */
 void core_disk_hangs(struct core *c, bool hangs);
 
-/* What the last turn saw, without sampling again. Valid until the next call. */
+/* Return the Raft state cached by the last loop iteration, without refreshing it. Valid until the
+ * next call into the core. */
 const struct raft_view *core_view(const struct core *c);
+
+/* Return the current state of this node's cluster state machine, such as CLUSTER_FENCED. */
 enum cluster_state core_state(const struct core *c);
-/* True while this node's verdict (the leader's lease, or its confirmation of this follower)
- * holds. */
+/* Return true if this node may serve requests: it is the leader and holds a lease, or it is a
+ * follower with an unexpired confirmation from the leader. */
 bool core_may_serve(const struct core *c);
-/* False only in a new cluster, for as long as its members have not agreed on a version of the
- * state: writes wait. */
+/* Return true once the members have agreed on a state version. It is false only in a new cluster,
+ * where writes wait until then. */
 bool core_agreed(const struct core *c);
-/* Whether, and why, clients' requests are refused now: not for a moment without a leader. */
+/* Return true if client requests are currently rejected, with the status in *ret_reason. A brief
+ * period without a leader does not cause rejection. */
 bool core_refuses(const struct core *c, enum status *ret_why);
 
-/* Members of this node's own side, itself included, sorted by name. Returns how many. */
+/* Fill ret with the sorted names of up to cap reachable members, including this node, and return
+ * their number. */
 size_t core_members_in_sight(const struct core *c, char ret[][NODE_NAME_MAX], size_t cap);
 
-/* An operator's order about the members, carried out by the leader, wherever it is. The
- * callback comes exactly once, perhaps before this returns: ST_OK when the plan is recorded (or
- * leadership handed over), with the answer for the operator. */
+/* Completion callback for an operator's membership command. st is ST_OK once the membership plan is
+ * recorded or leadership is transferred. text is the message for the operator. */
 typedef void (*core_order_cb)(void *arg, enum status st, const char *text);
+
+/* Submit an operator's membership command, forwarding it to the leader if necessary. cb is called
+ * exactly once, possibly before this returns. */
 void core_order(struct core *c, const struct order *order, core_order_cb cb, void *arg);
 
-/* Found with these of the expected members: cluster_found(). */
+/* Bootstrap a new cluster from the n expected members in names. text receives a message for the
+ * operator. See cluster_found(). */
 CHECKED enum status core_found(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
                                char text[ORDER_TEXT_MAX]);
 
-/* Clear the live view of the members and build it anew: cluster_reset_view(). */
+/* Discard this node's in-memory view of the members so that it is rebuilt. See
+ * cluster_reset_view(). */
 void core_reset_view(struct core *c);
 
-/* Hand leadership over before a planned stop; done_cb at once when this node does not lead. */
+/* Transfer Raft leadership before a planned shutdown, then call done_cb. If this node is not the
+ * leader, done_cb is called immediately. */
 void core_hand_over(struct core *c, void (*done_cb)(void *arg), void *arg);
 
-/* Requests not yet answered. */
+/* Return the number of read and write requests that have not completed. */
 size_t core_pending(const struct core *c);
-/* Requests refused since the start because as many as can be were pending. */
+/* Return the number of requests rejected since startup because too many were pending. */
 uint64_t core_refused(const struct core *c);
 
 #endif

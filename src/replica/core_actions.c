@@ -1,4 +1,4 @@
-/* Carries out what the cluster module decided. */
+/* Executes the actions returned by the cluster state machine. */
 #include <assert.h>
 #include <string.h>
 
@@ -42,7 +42,8 @@ static void fatal(struct core *c, const char *text)
 	core_emit(c, &ev);
 }
 
-/* What nothing relies on: only other members' boot counters differ from what is on disk. */
+/* Return true if id differs from the persisted identity only in the peers' boot counters, which
+ * need not be durable. */
 static bool only_news_of_peers(const struct identity *id, const struct identity *disk)
 {
 	return id->state == disk->state && id->cluster_id == disk->cluster_id &&
@@ -56,7 +57,8 @@ bool core_persist(struct core *c)
 	const bool news = only_news_of_peers(id, &c->persisted);
 	enum status st = ST_OK;
 
-	/* Who waits for its disk is silent meanwhile: a member's return must not fence the rest. */
+	/* A synchronous write delays heartbeats. Avoid it where possible, so that a returning
+	 * member does not cause the others to be fenced. */
 	if (news && c->ops.persist_soon != NULL)
 		c->ops.persist_soon(c->ops.arg, id);
 	else
@@ -65,7 +67,7 @@ bool core_persist(struct core *c)
 		c->persisted = *id;
 		return true;
 	}
-	/* A full disk recovers by itself; the counters are written with the next change. */
+	/* A full disk is recoverable; the boot counters are written with the next change. */
 	if (st == ST_NO_SPACE && news)
 		return true;
 	fatal(c, "the node's identity cannot be written: nothing may rely on it");
@@ -84,12 +86,14 @@ static void change_done(void *arg, enum status st)
 {
 	struct core *c = arg;
 
-	(void)st; /* the cluster module looks at the configuration and asks again where needed */
+	/* the cluster state machine checks the configuration and retries if necessary */
+	(void)st;
 	c->changing = false;
 	c->dirty = true;
 }
 
-/* What this leader does about the members is told: an operator asks later why it was done. */
+/* Emit an event for a membership change made by this leader, so that operators can later see why it
+ * happened. */
 static void tell_change(struct core *c, const struct cluster_action *a)
 {
 	static const char *const words[] = {
@@ -104,7 +108,7 @@ static void tell_change(struct core *c, const struct cluster_action *a)
 	const char *text = a->text == NULL ? "" : a->text;
 
 	buf_reset(&c->note);
-	if (a->type == CLUSTER_EXPEL && text[0] == '\0') /* nobody ordered it */
+	if (a->type == CLUSTER_EXPEL && text[0] == '\0') /* automatic removal */
 		buf_printf(&c->note, "what %s was before it lost its disk is removed", a->peer);
 	else if (a->type == CLUSTER_PLAN || a->type == CLUSTER_PLAN_END)
 		buf_printf(&c->note, "%s: %s", words[a->type], text);
@@ -115,7 +119,7 @@ static void tell_change(struct core *c, const struct cluster_action *a)
 	core_emit(c, &ev);
 }
 
-/* One change of the configuration at a time. */
+/* Start a Raft configuration change, unless one is already in progress. */
 static void change(struct core *c, const struct cluster_action *a)
 {
 	enum status st = ST_INVALID;
@@ -141,7 +145,7 @@ static void change(struct core *c, const struct cluster_action *a)
 static void yield_done(void *arg, enum status st)
 {
 	(void)arg;
-	(void)st; /* leadership is where it is; the cluster module sees it */
+	(void)st; /* the cluster state machine observes the outcome in the Raft state */
 }
 
 static void yield(struct core *c, uint64_t raft_id)
@@ -209,7 +213,7 @@ static enum core_event_type event_of(enum cluster_action_type type)
 	}
 }
 
-/* False: the actions behind this one must not happen. */
+/* Execute one cluster action. Returns false if the remaining actions must be skipped. */
 static bool perform(struct core *c, const struct cluster_action *a)
 {
 	switch (a->type) {
@@ -252,7 +256,7 @@ void core_perform(struct core *c, const struct cluster_actions *actions)
 	c->performed_us = c->ops.now_us(c->ops.arg) - began_us;
 }
 
-/* Who elected whom is what an incident begins with. */
+/* Votes are reported because they are the starting point for analyzing an incident. */
 void core_note_vote(struct core *c)
 {
 	const struct raft_view *v = &c->view;

@@ -1,9 +1,11 @@
-/* Comparing the members, and this node's own memory: when, with whom, and what follows.
+/* Schedules and runs consistency checks and scrubs of this node's memory.
  *
- *   idle --asked for, time, heal, call--> marking --the mark is applied--> asking
- *   asking --all answered, or time--> looking (into differing buckets) --> idle
+ *   idle -> checkpointing        on an operator or peer request, a timer or a healed partition
+ *   checkpointing -> collecting  when the digest checkpoint is applied
+ *   collecting -> inspecting     when all members have reported, or on timeout
+ *   inspecting -> idle           when the divergent buckets have been compared
  *
- * What follows from a difference: core_divergence.c. */
+ * core_divergence.c acts on the differences found. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,15 +16,16 @@
 #include "store/command.h"
 
 enum {
-	AUDIT_PATIENCE_US = 30000000,  /* 1 M objects are counted within 2 s; a loaded disk's lag */
-	AUDIT_LOOK_US = 1000000,       /* the objects of one bucket: a round trip */
-	AUDIT_CALL_US = 3000000,       /* a damaged node asks again: a comparison takes less, */
-	AUDIT_CALL_MAX_US = 300000000, /* ... and, in vain, more and more seldom */
-	AUDIT_HEAL_US = 3000000,       /* after a heal members catch up first */
-	AUDIT_STEP_US = 1000,          /* between steps of a sweep, so that others get their turn */
-	AUDIT_STEP_OBJECTS = 1024,     /* counted in one step: a millisecond at most */
-	AUDIT_REPORT_MAX = 16384,      /* bytes: digests of all buckets, and found objects */
-	AUDIT_MESSAGE_MAX = 512 * 1024 /* bytes: the objects of a bucket */
+	/* covers a scrub (2 s per million objects) and disk lag */
+	AUDIT_PATIENCE_US = 30000000,
+	AUDIT_LOOK_US = 1000000,       /* one round trip for a bucket's objects */
+	AUDIT_CALL_US = 3000000,       /* a corrupt node's first retry; longer than a check */
+	AUDIT_CALL_MAX_US = 300000000, /* upper bound on the exponential backoff */
+	AUDIT_HEAL_US = 3000000,       /* lets members catch up after a partition heals */
+	AUDIT_STEP_US = 1000,          /* pause between scrub steps, to let other work run */
+	AUDIT_STEP_OBJECTS = 1024,     /* objects per step; takes at most 1 ms */
+	AUDIT_REPORT_MAX = 16384,      /* fits all bucket digests and the corrupt objects */
+	AUDIT_MESSAGE_MAX = 512 * 1024 /* fits the object digests of one bucket */
 };
 
 void core_send_audit(struct core *c, const char *peer, struct buf *b)
@@ -41,7 +44,7 @@ void core_audit_told(const struct core *c, uint64_t index, uint64_t digest, uint
 	*ret_digest = mark == NULL || mark->digest != digest ? digest : mark->state_digest;
 }
 
-/* --- The asked side ------------------------------------------------------------------ */
+/* --- Responder ------------------------------------------------------------------------------- */
 
 static void take_ask(struct core *c, const char *peer, const struct audit_message *m)
 {
@@ -106,7 +109,7 @@ static void answer_all(struct core *c, int64_t now_us)
 	}
 }
 
-/* The objects of a bucket, for a message. */
+/* The object digests of one bucket, collected for a reply. */
 struct object_list {
 	struct object_digests *items;
 	size_t n;
@@ -143,11 +146,11 @@ static void answer_objects(struct core *c, const char *peer, const struct audit_
 	}
 	if (buf_status(&b) == ST_OK && audit_decode(b.base, b.len, &m) == ST_OK)
 		st = audit_round_objects(c->audit.round, c->config.cluster.self, &m);
-	(void)st; /* short of memory: the bucket is named, its objects are not */
+	(void)st; /* if out of memory, the bucket is reported without its objects */
 	buf_close(&b);
 }
 
-/* --- The asking side ----------------------------------------------------------------- */
+/* --- Initiator ------------------------------------------------------------------------------- */
 
 static void tell_unequal(struct core *c, const struct audit_round *r)
 {
@@ -186,7 +189,8 @@ static void conclude(struct core *c, struct audit_round *r)
 	a->wrong = wrong;
 }
 
-/* Callbacks may ask anew. */
+/* Invoke the callbacks waiting for the check. The list is copied first because a callback may start
+ * another check. */
 static void tell_waiters(struct core *c, enum status st, const struct audit_round *r)
 {
 	struct audit_waiter waiters[AUDIT_WAITERS_MAX];
@@ -247,7 +251,8 @@ static bool all_told(const struct audit_round *r)
 	return true;
 }
 
-/* A member that went, or is another incarnation now, does not answer any more. */
+/* Stop waiting for members that have disconnected or have a new incarnation, since they will not
+ * reply. */
 static void drop_lost(struct core *c, struct audit_round *r)
 {
 	for (size_t i = 0; i < r->n; i++) {
@@ -388,7 +393,7 @@ void core_validate(struct core *c, core_audit_cb cb, void *arg)
 	if (cb != NULL)
 		a->waiters[a->n_waiters++] = (struct audit_waiter){cb, arg};
 	if (fresh == NULL)
-		return; /* the one under way answers */
+		return; /* share the result of the check in progress */
 	a->round = fresh;
 	begin(c);
 }
@@ -401,7 +406,7 @@ void core_take_audit(struct core *c, const char *peer, const uint8_t *bytes, siz
 	enum status st = ST_OK;
 
 	if (!c->started || audit_decode(bytes, len, &m) != ST_OK)
-		return; /* of a later version, or nonsense */
+		return; /* ignore unsupported or malformed messages */
 	switch (m.type) {
 	case AUDIT_ASK:
 		take_ask(c, peer, &m);
@@ -435,7 +440,7 @@ void core_take_audit(struct core *c, const char *peer, const uint8_t *bytes, siz
 	}
 }
 
-/* --- Time ---------------------------------------------------------------------------- */
+/* --- Timers ---------------------------------------------------------------------------------- */
 
 static void call_for_help(struct core *c, int64_t now_us)
 {
@@ -479,7 +484,7 @@ static void sweep(struct core *c, int64_t now_us)
 		core_note_damage(c, &a->slow);
 }
 
-/* The leader compares by itself, once the state knows marks. */
+/* Return true if this node is the leader and an automatic consistency check is due. */
 static bool is_time(const struct core *c, int64_t now_us)
 {
 	const struct core_audit *a = &c->audit;

@@ -1,5 +1,5 @@
-/* Comparing the members' states, and how far each of them is: what operators and the node itself
- * ask of a running core. See doc/protocol/member-channel.md and doc/reference/sync.md. */
+/* Consistency checks and replication progress queries on a running replica, started by operators or
+ * by the node itself. See doc/protocol/member-channel.md and doc/reference/sync.md. */
 #ifndef REPLICA_CORE_CONSISTENCY_H
 #define REPLICA_CORE_CONSISTENCY_H
 
@@ -11,171 +11,216 @@
 struct consensus_snapshotter;
 
 enum {
-	AUDIT_WAITERS_MAX = 8, /* operators that wait for the same answer are few */
-	AUDIT_ASKED_MAX = 4    /* members that compare at the same time: the leader, an operator */
+	AUDIT_WAITERS_MAX = 8, /* callers waiting for the same check or query */
+	AUDIT_ASKED_MAX = 4    /* members that may run a check concurrently */
 };
 
-/* Ends a comparison. r is NULL unless ST_OK, and lives during the call. ST_UNSUPPORTED: the state
- * is of a version without marks. */
+/* Completion callback for a consistency check. The result r is NULL unless st is ST_OK, and is
+ * valid only during the callback. ST_UNSUPPORTED means that the state version has no digest
+ * checkpoints. */
 typedef void (*core_audit_cb)(void *arg, enum status st, const struct audit_round *r);
 
-/* Write a mark and compare all members in sight at its index; each counts its memory anew. One that
- * differs from a majority that agrees starts over with their state, one member a round. The
- * callback comes exactly once, perhaps before this returns. cb NULL: nobody waits. */
+/* Start a consistency check, or join the one in progress. The check replicates a digest checkpoint,
+ * has every reachable member scrub its store, and compares their digests. A member that differs
+ * from an agreeing majority is resynced, at most one per check.
+ *
+ * cb may be NULL. Otherwise it is called exactly once, possibly before this returns. */
 void core_validate(struct core *c, core_audit_cb cb, void *arg);
 
-/* The index of the state that was compared at the mark of this index, and a digest of the members'
- * answers, as status tells them. Members compare what they had before the mark with the mark's
- * index in the digest; one that this node shares is known here as that state's own. */
+/* Convert a digest checkpoint's index and digest to the store index and digest that status output
+ * shows. They differ because a checkpoint hashes the preceding state together with its own log
+ * index. Both values are returned unchanged if this node lacks the checkpoint, as is a digest that
+ * differs from the local one. */
 void core_audit_told(const struct core *c, uint64_t index, uint64_t digest, uint64_t *ret_index,
                      uint64_t *ret_digest);
 
-/* What was found so far; for status and metrics. */
+/* Consistency check and memory scrub statistics, for status output and metrics. */
 struct audit_totals {
-	uint64_t rounds;    /* comparisons that ended with a judgement */
-	uint64_t failed;    /* that could not be made */
-	uint64_t unequal;   /* that found a difference */
-	uint64_t condemned; /* members that were told to start over */
-	uint64_t index;     /* of the last one; 0: there was none */
-	uint64_t digest;    /* of the truth there */
-	bool equal;         /* its outcome */
-	uint64_t verified;  /* index at which this node's state was last found equal; 0: never */
+	uint64_t rounds;    /* checks completed */
+	uint64_t failed;    /* checks that could not be performed */
+	uint64_t unequal;   /* checks that found a difference */
+	uint64_t condemned; /* members instructed to resync */
+	uint64_t index;     /* store index of the last check, or 0 if none */
+	uint64_t digest;    /* reference digest of the last check */
+	bool equal;         /* the last check found no difference */
+	uint64_t verified;  /* index of the last check this node passed, or 0 if none */
 	uint64_t verified_digest;
-	uint64_t sweeps; /* of this node's memory */
-	uint64_t looked; /* objects counted anew */
-	bool damaged;    /* this node's memory changed by itself: it is fenced */
+	uint64_t sweeps; /* full scrubs of this node's store */
+	uint64_t looked; /* object digests recomputed */
+	bool damaged;    /* this node detected memory corruption and is fenced */
 };
+
+/* Fill *ret with this node's consistency check and memory scrub statistics. */
 void core_audit_totals(const struct core *c, struct audit_totals *ret);
 
-/* How far this node is. */
+/* Fill *ret with this node's progress in applying the log and fetching a snapshot. */
 void core_sync_now(const struct core *c, struct audit_sync *ret);
-/* The newest snapshot of this node's own state; nth is 0 when it has not taken one. */
+/* Fill *ret with information about the latest snapshot taken by this node. Its sequence number is 0
+ * if there is none. */
 void core_snapshotter(const struct core *c, struct consensus_snapshotter *ret);
 
-/* One member, for a report of how far all are. */
+/* One member's entry in a replication progress report. */
 struct sync_node {
 	char name[NODE_NAME_MAX];
 	bool self;
 	bool leader;
-	bool asked;    /* in sight */
-	bool answered; /* sync holds its answer */
-	bool unstored; /* its disk takes no entries */
+	bool asked;    /* the member was reachable */
+	bool answered; /* progress holds the member's reply */
+	bool unstored; /* its disk is not accepting log entries */
 	struct audit_sync sync;
-	uint64_t lag_bytes; /* of the log that it has not applied */
-	int64_t lag_us;     /* for so long there has been more than it has */
-	double rate;        /* bytes of the log a second that it applies of late */
-	double own_rate;    /* the same of the node that answers */
+	uint64_t lag_bytes; /* log bytes not yet applied */
+	int64_t lag_us;     /* age of the oldest entry not yet applied */
+	double rate;        /* recent apply rate in log bytes per second */
+	double own_rate;    /* apply rate of the node that builds the report */
 };
 
+/* Replication progress of all members, collected by core_query_progress(). */
 struct sync_report {
-	uint64_t number;  /* of the question */
-	uint64_t commit;  /* the highest index known to be committed here */
-	int64_t doubt_us; /* no majority has confirmed this node for so long; 0: one does */
+	uint64_t number;  /* round number of the query */
+	uint64_t commit;  /* highest index this node knows to be committed */
+	int64_t doubt_us; /* time without quorum confirmation; 0 while confirmed */
 	size_t n;
 	struct sync_node nodes[MEMBERS_MAX];
 };
+
+/* Callback that receives all members' replication progress. r is valid only during the callback. */
 typedef void (*core_sync_cb)(void *arg, const struct sync_report *r);
 
-/* The same in the terms of an operator. */
+/* One member's replication status, summarized for operators. */
 struct sync_figures {
-	const char *state;  /* leader, in_sync, catching_up, fetching, not_storing, unknown, silent,
-	                       unreachable */
-	const char *result; /* of the last transfer of a whole state: none, complete, running */
-	bool known;         /* how far it is can be told: answered, and not by who is cut off */
-	uint64_t lag;       /* committed entries that it has not applied */
-	uint64_t lag_bytes; /* of the state that it fetches or of the log, what is missing */
-	double lag_s;       /* for so long there has been more than it has */
-	double percent;     /* of that, or of the log, that it has */
-	double rate;        /* bytes a second, fetched or applied */
-	double left_s;      /* until it is there, at that rate; negative: unknown */
+	/* leader, in_sync, catching_up, fetching, not_storing, unknown, silent or unreachable */
+	const char *state;
+	const char *result; /* last snapshot transfer: none, complete or running */
+	bool known;         /* progress is known: the reply came from a node that is not partitioned */
+	uint64_t lag;       /* committed entries not yet applied */
+	uint64_t lag_bytes; /* bytes missing from the snapshot being fetched, or from the log */
+	double lag_s;       /* age of the oldest entry not yet applied */
+	double percent;     /* share of the snapshot or log that the member has */
+	double rate;        /* bytes fetched or applied per second */
+	double left_s;      /* estimated time to catch up; negative if unknown */
 };
+
+/* Calculate the replication state, lag, rate and time to catch up of one member of the progress
+ * report r. */
 void sync_figures(const struct sync_report *r, const struct sync_node *node,
                   struct sync_figures *ret);
 
-/* Ask all members in sight how far they are; whoever does not answer soon is left out. */
+/* Query all reachable members for their replication progress and pass the report to cb. The report
+ * has no progress for members that do not reply within a short timeout. */
 void core_sync(struct core *c, core_sync_cb cb, void *arg);
 
-/* --- For the files of the core ------------------------------------------------------- */
+/* --- Internal to the replica core ------------------------------------------------------------ */
 
+/* Stages of a consistency check on its initiator: replicating a digest checkpoint, collecting the
+ * members' reports and inspecting divergent buckets. */
 enum audit_stage { AUDIT_IDLE, AUDIT_MARKING, AUDIT_ASKING, AUDIT_LOOKING };
 
-/* A question of a member that is not answered yet. */
+/* A member's request for this node's digests, pending until the scrub has finished and the
+ * checkpoint at index is applied. */
 struct audit_asked {
 	bool used;
-	char peer[NODE_NAME_MAX]; /* "": this node itself */
+	char peer[NODE_NAME_MAX]; /* requester; empty for this node */
 	uint64_t round;
 	uint64_t index;
-	int64_t until_us; /* then it is forgotten */
+	int64_t until_us; /* the request is dropped at this time */
 };
 
+/* A caller waiting for the current consistency check to finish. */
 struct audit_waiter {
 	core_audit_cb cb;
 	void *arg;
 };
 
+/* A caller waiting for the current replication progress query to finish. */
 struct sync_waiter {
 	core_sync_cb cb;
 	void *arg;
 };
 
+/* A replica's state for consistency checks, memory scrubs and replication progress reporting. */
 struct core_audit {
 	enum audit_stage stage;
-	struct audit_round *round; /* under way; owned */
-	size_t looking;            /* which of its differing buckets */
-	int64_t until_us;          /* of the stage */
+	struct audit_round *round; /* check in progress, or NULL; owned */
+	size_t looking;            /* position in check->buckets being inspected */
+	int64_t until_us;          /* timeout of the current stage */
 	struct audit_waiter waiters[AUDIT_WAITERS_MAX];
 	size_t n_waiters;
 	struct audit_asked asked[AUDIT_ASKED_MAX];
-	struct scrub fast;   /* for questions */
-	int64_t fast_us;     /* its next step */
-	struct scrub slow;   /* all the time */
-	int64_t slow_us;     /* its next step */
-	int64_t next_us;     /* next comparison by itself */
-	int64_t heal_us;     /* one after a heal; INT64_MAX: none */
-	int64_t call_us;     /* damaged: next call for a comparison */
-	int64_t patience_us; /* between calls */
-	size_t called;       /* members called so far */
-	uint64_t number;     /* of the last question */
+	struct scrub fast;   /* run on demand for consistency checks */
+	int64_t fast_us;     /* time of the next fast_scrub step */
+	struct scrub slow;   /* runs continuously in the background */
+	int64_t slow_us;     /* time of the next slow_scrub step */
+	int64_t next_us;     /* time of the next periodic check */
+	int64_t heal_us;     /* time of the check after a partition heals, or INT64_MAX */
+	int64_t call_us;     /* while corrupt, when to next request a check from a peer */
+	int64_t patience_us; /* delay between those requests */
+	size_t called;       /* round-robin counter that selects their recipient */
+	uint64_t number;     /* round number of the last request sent */
 	bool resetting;      /* ops.reset was called */
-	size_t wrong;        /* members that the last comparison found to differ */
+	size_t wrong;        /* divergent or corrupt members in the last check */
 	struct audit_totals totals;
 	struct course course;
-	int64_t course_us;        /* its next step */
-	struct sync_report *poll; /* members being asked; owned; NULL: none */
+	int64_t course_us;        /* time at which members are next sampled */
+	struct sync_report *poll; /* running progress query, or NULL; owned */
 	int64_t poll_until_us;
 	struct sync_waiter pollers[AUDIT_WAITERS_MAX];
 	size_t n_pollers;
-	bool fetching;       /* as last told */
-	uint64_t fetch_to;   /* index of what is fetched */
-	uint64_t fetched;    /* transfers that ended well */
-	int64_t progress_us; /* when progress is told next */
-	uint64_t snapshots;  /* snapshots of the own state that were told of */
+	bool fetching;       /* a snapshot transfer was running at the last event */
+	uint64_t fetch_to;   /* index of the snapshot being fetched */
+	uint64_t fetched;    /* successful snapshot transfers */
+	int64_t progress_us; /* time of the next transfer progress event */
+	uint64_t snapshots;  /* local snapshots already reported as events */
 };
 
+/* Advance memory scrubs, reply to pending digest requests, and start or advance a consistency
+ * check. Called on every iteration of core_run(). */
 void core_audit_step(struct core *c, int64_t now_us);
+
+/* Return the time at which the next consistency check, scrub, resync or progress reporting step is
+ * due. */
 int64_t core_audit_deadline_us(const struct core *c);
-/* A member was heard again. */
+/* Schedule a consistency check after a member becomes reachable again, with a delay that lets it
+ * catch up. */
 void core_audit_healed(struct core *c);
+
+/* Decode and dispatch a consistency check or progress message from peer. Malformed and unsupported
+ * messages are ignored. */
 void core_take_audit(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
-/* Nobody waits any more; then the memory. */
+/* At shutdown, complete the callbacks waiting for a consistency check (with ST_CLOSED), a resync or
+ * a progress query. */
 void core_audit_close(struct core *c);
+
+/* Free any unfinished consistency check and progress query, without invoking callbacks. */
 void core_audit_free(struct core *c);
 
-/* core_sync.c */
+/* Update replication progress tracking, emit snapshot events and advance the running progress
+ * query. Called on every iteration of core_run(). */
 void core_sync_step(struct core *c, int64_t now_us);
+
+/* Return the time at which core_sync_step() must next run to track replication progress. */
 int64_t core_sync_deadline_us(const struct core *c);
+
+/* Record the reply from peer to the running replication progress query. */
 void core_take_sync(struct core *c, const char *peer, const struct audit_message *m);
+
+/* Send this node's replication progress to peer, echoing the round number of its request. */
 void core_answer_sync(struct core *c, const char *peer, uint64_t round);
+
+/* At shutdown, finish the running replication progress query, if any. */
 void core_sync_close(struct core *c);
 
-/* core_divergence.c */
-/* A sweep found damage: this node is fenced. */
+/* Record that the scrub s found memory corruption, and fence this node so that it rejects client
+ * requests. */
 void core_note_damage(struct core *c, const struct scrub *s);
+
+/* Handle the result of a consistency check. If this node is corrupt or its digests differ from
+ * those of a majority of the voters, it resyncs. */
 void core_take_verdict(struct core *c, const struct audit_message *m);
-/* If a majority agrees: tell those of it, and one that differs, if there is one, to start over. */
+/* Send the result of a consistency check to the members that passed it, and to at most one
+ * divergent member, which then resyncs. Does nothing unless a majority of the voters agree. */
 void core_tell_verdict(struct core *c, struct audit_round *r);
 
-/* core_consistency.c: send one message of this channel. */
+/* Send the encoded consistency message in b to peer, unless encoding failed. Always closes b. */
 void core_send_audit(struct core *c, const char *peer, struct buf *b);
 
 #endif

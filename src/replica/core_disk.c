@@ -1,9 +1,10 @@
-/* Space on the disks: an operator must hear of it on every node that has none, and of what follows.
- */
+/* Disk health. Raises the disk-full alarm on every node that is out of reserved space, and on the
+ * leader when writes are rejected because a majority is. */
 #include "replica/core_internal.h"
 
-/* A reserve that is used up by many writes, or by many snapshots, is there again by then. Where
- * writes are refused meanwhile, one hears of it sooner. */
+/* How long a shortage must last before the alarm is raised. A reserve used up by a burst of writes
+ * or snapshots recovers within the local delay. The majority delay is shorter because writes are
+ * being rejected. */
 enum { SHORT_US = 5000000, FULL_US = 1000000 };
 
 static const char *const texts[] = {
@@ -21,7 +22,8 @@ static void tell(struct core *c, bool up)
 	           up ? texts[c->disk_space] : alarm_subject(ALARM_DISK_FULL));
 }
 
-/* since_us: when this began to be so; 0: it is not. */
+/* Return true if condition has been true for at least duration_us. *since_us tracks when it became
+ * true, and is 0 while it is false. */
 static bool lasts(int64_t *since_us, bool so, int64_t now_us, int64_t long_us)
 {
 	if (!so || *since_us == 0)

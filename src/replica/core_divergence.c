@@ -1,16 +1,16 @@
-/* What follows from a difference: a node whose memory changed by itself, or whose state is not that
- * of a majority that agrees, is fenced and starts over.
+/* Handling of corruption and divergence. A node whose memory is corrupt, or whose state differs
+ * from that of a majority, is fenced and resyncs.
  *
- * Nobody is made to start over on one member's word: a verdict names voters that agree, they must
- * be a majority without its receiver, and the receiver must see the difference itself. */
+ * A single member cannot force a resync. A check result lists the voters that agree. They must form
+ * a majority without the receiver, and the receiver must confirm the mismatch locally. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "replica/core_internal.h"
 
 enum {
-	FOUND_SHOWN = 4,          /* damaged objects in an alarm: it is one line */
-	VERDICT_MESSAGE_MAX = 256 /* bytes: digests and as many raft ids as members */
+	FOUND_SHOWN = 4,          /* corrupt objects listed in the one-line alarm text */
+	VERDICT_MESSAGE_MAX = 256 /* bytes: the digests plus one Raft ID per member */
 };
 
 static void name_found(struct core *c, const struct scrub *s)
@@ -119,7 +119,8 @@ static void send_verdict(struct core *c, const struct audit_round *r, const stru
 	buf_close(&b);
 }
 
-/* One member a round starts over: while it is away the others can spare no second one. */
+/* At most one member is resynced per check, because the cluster cannot spare a second one while the
+ * first is unavailable. */
 void core_tell_verdict(struct core *c, struct audit_round *r)
 {
 	struct audit_node *condemned = NULL;

@@ -1,4 +1,5 @@
-/* Housekeeping, joined with the core: what it asks for is proposed, members tell of themselves. */
+/* Connects housekeeping.h to the replica core: proposes its background jobs and exchanges presence
+ * announcements between members. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "store/limits.h"
 #include "store/objects.h"
 
-enum { BACKGROUND_JOBS_A_TURN = BACKGROUND_JOBS }; /* all that one sweep can find */
+enum { BACKGROUND_JOBS_A_TURN = BACKGROUND_JOBS }; /* enough for all jobs from one sweep */
 static_assert((int)HOUSEKEEPING_TIME_MS < (int)LOG_CLOCK_AHEAD_MS,
               "the time is written before it waits");
 
@@ -25,7 +26,8 @@ static struct housekeeping_view housekeeping_view(struct core *c, int64_t now_us
 	return v;
 }
 
-/* Whatever came of it: the state says whether it worked, and what did not is found again. */
+/* Clear the job's in-flight flag. The result is ignored: if the command had no effect, a later
+ * sweep finds the work again. */
 static void background_job_done(void *arg, enum status st, const uint8_t *result, size_t len)
 {
 	bool *under_way = arg;
@@ -36,15 +38,15 @@ static void background_job_done(void *arg, enum status st, const uint8_t *result
 	*under_way = false;
 }
 
-/* Uses on their way into the log. */
+/* The session IDs of an in-flight touch command, kept for retry. */
 struct uses {
 	struct core *core;
 	size_t n;
 	struct session_id ids[];
 };
 
-/* Those that may not have been written down count still. Never a full batch of them: that would not
- * wait for the next try. */
+/* If the touch command may have failed, queue its IDs again. Fill at most half a batch, because a
+ * full batch would be retried without delay. */
 static void uses_told(void *arg, enum status st, const uint8_t *result, size_t len)
 {
 	struct uses *u = arg;
@@ -105,7 +107,8 @@ static void tell_leader(struct core *c)
 	buf_close(&b);
 }
 
-/* A member with a release from before the upgrade: it stops by itself as soon as it meets it. */
+/* Log that a member does not support the cluster's state version. That member shuts down when it
+ * reaches the upgrade. */
 static void tell_too_old(struct core *c, uint64_t raft_id, uint32_t takes)
 {
 	const char *name = core_member_name(c, raft_id);
@@ -129,7 +132,7 @@ void core_take_present(struct core *c, uint64_t raft_id, const struct forward *f
 	struct cursor cursor = cursor_of(f->bytes, f->len);
 	struct presence p = {0};
 
-	/* What a later release says behind the version is not for this one. */
+	/* Ignore any fields that a later release appends after the version. */
 	if (f->request == 0 || cursor_u32(&cursor, &p.version) != ST_OK)
 		return;
 	housekeeping_heard(&c->housekeeping, &c->view, raft_id, &p, c->ops.now_us(c->ops.arg));

@@ -1,4 +1,4 @@
-/* What links bring: their coming and going, and the members' messages, room by room. */
+/* Handles link state changes and dispatches incoming peer messages by channel. */
 #include <assert.h>
 #include <string.h>
 #include <xxhash.h>
@@ -29,7 +29,7 @@ void core_link_life(struct core *c, const char *peer, uint64_t epoch, const stru
 {
 	struct cluster_event ev;
 
-	/* Reads by the lease alone rest on clocks, and on nothing else. */
+	/* Lease-based reads must depend only on clocks, so liveness connections are ignored. */
 	if (c->config.reads_by_lease)
 		return;
 	ev = event_of(c, CLUSTER_LINK_LIFE, peer);
@@ -68,8 +68,9 @@ void core_link_down(struct core *c, const char *peer, uint64_t epoch)
 		link_event(c, CLUSTER_LINK_DOWN, peer, epoch);
 		return;
 	}
-	/* A send found the link broken, perhaps deep inside libraft: this is no time for a step.
-	 * One place a member is enough, because a link is only made anew in a later turn. */
+	/* A send detected the failure, possibly from within libraft, so the state machine cannot
+	 * run now. One slot per member suffices, because a link is only reestablished in a later
+	 * iteration. */
 	assert(c->n_downs < MEMBERS_MAX && strlen(peer) < NODE_NAME_MAX);
 	late = &c->downs[c->n_downs++];
 	memcpy(late->peer, peer, strlen(peer) + 1);
@@ -112,7 +113,7 @@ static void take_cluster(struct core *c, const char *peer, uint64_t epoch, const
 
 	core_sample(c);
 	ev = core_cluster_event(c, CLUSTER_MESSAGE);
-	if (serves_clients(c)) /* founding and catching up have gaps of their own */
+	if (serves_clients(c)) /* gaps during bootstrap and catch-up are not network jitter */
 		failure_detector_heard(&c->failure_detector, peer, epoch, ev.now_us);
 	ev.peer = peer;
 	ev.epoch = epoch;
@@ -127,13 +128,15 @@ static void take_raft(struct core *c, const char *peer, const uint8_t *bytes, si
 	const uint64_t id = cluster_peer_id(c->cluster, peer);
 	enum status st;
 
-	/* Unknown, foreign and rolled-back members have no say in consensus. */
+	/* Ignore Raft messages from nodes that are unknown, belong to another cluster or were
+	 * rolled back. */
 	if (!c->started || c->closing || id == 0)
 		return;
 	st = consensus_receive(c->consensus, id, peer, bytes, len);
 	if (st == ST_OK)
 		return;
-	/* Votes that come too late are dropped every day; what cannot be decoded is news. */
+	/* Dropping a late vote is routine and logged only at debug level, unlike a decoding
+	 * failure. */
 	if (st == ST_INVALID || st == ST_CLOSED)
 		ev.level = 4;
 	buf_reset(&c->note);
@@ -155,9 +158,9 @@ static bool is_intact(const uint8_t *bytes, size_t len)
 	return cursor_u32(&sum, &said) == ST_OK && said == core_checksum(bytes, len);
 }
 
-/* Any Erlang node may send us a binary: only what a member's cluster module says makes a
- * non-member. The answer may be a new link in place of the one that is being read: that waits for a
- * turn. */
+/* Any Erlang node can send us a binary, so only a valid cluster-channel message identifies the
+ * sender as a non-member. Handling it may replace the link being read, so it is deferred to the
+ * next loop iteration. */
 void core_stranger(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
 	if (c->stranger[0] != '\0' || strlen(peer) >= sizeof c->stranger || c->closing)
@@ -196,8 +199,8 @@ void core_message(struct core *c, const char *peer, uint64_t epoch, const uint8_
 
 	if (len < 1 + MESSAGE_SUM_BYTES || c->closing)
 		return;
-	/* TCP's sum of 16 bits lets some damage through, and a wrong term or entry would be
-	 * believed by all rooms. */
+	/* TCP's 16-bit checksum misses some corruption, and no module would detect a corrupted term
+	 * or log entry. */
 	len -= MESSAGE_SUM_BYTES;
 	if (!is_intact(bytes, len)) {
 		tell_damaged(c, peer, len);
@@ -211,27 +214,26 @@ void core_message(struct core *c, const char *peer, uint64_t epoch, const uint8_
 		take_raft(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_FORWARD:
-		/* Only members of this very cluster may write or read here. */
+		/* Only members of this cluster may forward reads and writes. */
 		if (is_member(c, cluster_peer_id(c->cluster, peer)))
 			core_take_forward(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_AUDIT:
-		/* A member that fetches its first state has no configuration yet, but tells
-		 * how far it is. */
+		/* A member fetching its first snapshot has no Raft configuration yet, but must
+		 * still report its progress. */
 		id = cluster_peer_id(c->cluster, peer);
 		if (is_member(c, id) || (id != 0 && c->view.n_members == 0))
 			core_take_audit(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_REPORT:
-		/* Who belongs to no cluster yet has something to say, too. */
+		/* Reports are also accepted from nodes that have not joined a cluster yet. */
 		core_take_report(c, peer, bytes + 1, len - 1);
 		break;
 	default:
-		break; /* a channel of a later version */
+		break; /* ignore channels added by later releases */
 	}
 }
 
-/* The node's name as the configuration has it. */
 const char *core_member_name(const struct core *c, uint64_t raft_id)
 {
 	size_t i;
@@ -245,5 +247,5 @@ const char *core_member_name(const struct core *c, uint64_t raft_id)
 
 const char *core_leader_name(const struct core *c)
 {
-	return core_member_name(c, c->view.leader_id); /* 0 is nobody's */
+	return core_member_name(c, c->view.leader_id); /* no member has ID 0 */
 }

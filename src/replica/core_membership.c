@@ -1,8 +1,8 @@
-/* Orders about the members: taken on any node, judged and carried out by the leader.
+/* Operator membership commands. Any node accepts them; the leader validates and executes them.
  *
- * The leader answers when the plan is committed; from then on it goes on by itself, whoever
- * leads. A node that does not lead asks the leader, once: who gets no answer may order again,
- * because an order that took effect is one that is under way. */
+ * The leader replies once the membership plan is committed. From then on the plan proceeds even if
+ * leadership changes. A follower forwards a command only once. If no reply arrives, the operator
+ * can safely repeat it, because a command that took effect is recognized as already in progress. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,19 +12,19 @@
 #include "replica/core_internal.h"
 
 enum {
-	ORDER_PATIENCE_US = 10000000, /* a commit, an election, and a commit */
-	ORDER_HELD_US = 5000000,      /* until the step under way is committed */
-	ORDER_RETRY_US = 20000,       /* between looks at it */
+	ORDER_PATIENCE_US = 10000000, /* allows for two commits and an election */
+	ORDER_HELD_US = 5000000,      /* maximum time a command stays deferred */
+	ORDER_RETRY_US = 20000,       /* retry interval for deferred commands */
 };
 
-/* An order that the leader carries out. */
+/* A membership command that this node is executing or has deferred. */
 struct carried {
 	struct core *core;
 	struct asker from;
-	core_order_cb cb; /* a local one's */
+	core_order_cb cb; /* set for local commands only */
 	void *arg;
 	struct order order;
-	int64_t deadline_us; /* until when it is held back */
+	int64_t deadline_us; /* the command is not deferred beyond this time */
 	struct order_verdict verdict;
 };
 
@@ -43,7 +43,8 @@ static void answer(struct carried *o, enum status st, const char *text)
 	free(o);
 }
 
-/* Who ordered what is told where it was begun: an operator asks later why it was done. */
+/* Log the command and the node it came from, so that operators can later trace the cause of a
+ * change. */
 static void tell(struct carried *o)
 {
 	static const char *const words[] = {
@@ -112,7 +113,8 @@ static enum status carry_out(struct core *c, const struct order *order, struct c
 	return st;
 }
 
-/* A step is being committed: the order is judged again when it is. False: there is no place. */
+/* Defer a command so that it is validated again later, e.g. after the current plan step commits.
+ * Returns false if its deadline has passed or no slot is free. */
 static bool hold(struct core *c, struct carried *o)
 {
 	if (c->ops.now_us(c->ops.arg) >= o->deadline_us)
@@ -141,13 +143,13 @@ static void lead(struct core *c, struct carried *o)
 		(void)snprintf(o->verdict.text, sizeof o->verdict.text,
 		               "the change cannot begin: %s", status_text(st));
 	}
-	/* What libraft is busy with ends, too. */
+	/* ST_BUSY from libraft is also transient, so retry it too. */
 	if ((st == ST_AGAIN || (st == ST_BUSY && o->verdict.st == ST_OK)) && hold(c, o))
 		return;
 	answer(o, st == ST_AGAIN ? ST_BUSY : st, o->verdict.text);
 }
 
-/* --- On any node --------------------------------------------------------------------- */
+/* --- Submission and forwarding --------------------------------------------------------------- */
 
 static void ask_leader(struct core *c, const struct order *order, core_order_cb cb, void *arg)
 {
@@ -176,7 +178,7 @@ static void ask_leader(struct core *c, const struct order *order, core_order_cb 
 	buf_close(&b);
 }
 
-/* Take a local order to whoever leads; while nobody does, it is held back. */
+/* Execute a local command, or forward it to the leader. Defer it while no leader is known. */
 static void dispatch(struct core *c, struct carried *o)
 {
 	struct carried copy = *o;
@@ -199,7 +201,8 @@ void core_order(struct core *c, const struct order *order, core_order_cb cb, voi
 	enum status why;
 
 	core_sample(c);
-	if (core_refuses(c, &why) && why != ST_BEHIND) { /* orders need no state */
+	/* membership commands do not need an up-to-date store */
+	if (core_refuses(c, &why) && why != ST_BEHIND) {
 		status = malloc(sizeof *status);
 		if (status != NULL)
 			core_status(c, status, &raft);
@@ -295,7 +298,7 @@ int64_t core_orders_deadline_us(const struct core *c)
 	return at;
 }
 
-/* --- Only about this node ------------------------------------------------------------ */
+/* --- Node-local commands --------------------------------------------------------------------- */
 
 enum status core_found(struct core *c, const char names[][NODE_NAME_MAX], size_t n,
                        char text[ORDER_TEXT_MAX])

@@ -1,4 +1,4 @@
-/* What the operator's endpoints ask of a running core. */
+/* Status queries and leadership transfer for the administrative endpoints. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,7 +80,7 @@ static void handed_over(void *arg, enum status st)
 {
 	struct hand_over copy = *(struct hand_over *)arg;
 
-	(void)st; /* a leader that nobody takes over from stops all the same: elections repair it */
+	(void)st; /* shutdown proceeds even if the transfer failed; an election follows */
 	free(arg);
 	copy.done_cb(copy.arg);
 }

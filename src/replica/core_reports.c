@@ -1,13 +1,15 @@
-/* What members say of themselves: told to all of them once a second, kept as it was last heard. */
+/* Member status reports. Each node broadcasts its own once per second and keeps the latest one from
+ * every peer. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "replica/core_internal.h"
 #include "store/store.h"
 
-enum { REPORT_STEP_US = 1000000 }; /* an operator looks no oftener */
+enum { REPORT_STEP_US = 1000000 }; /* frequent enough for status displays */
 
-/* A member's place, or one for it: that of who was not heard for longest. NULL: out of memory. */
+/* Return the member's slot or, if it has none, the least recently updated slot. Returns NULL if out
+ * of memory. */
 static struct core_report *place_for(struct core_reports *r, const char *name)
 {
 	struct core_report *ret;
@@ -31,7 +33,7 @@ static void keep(struct core *c, const char *name, const struct member_report *s
 	struct core_report *place = place_for(&c->reports, name);
 
 	if (place == NULL || strlen(name) >= sizeof place->name)
-		return; /* it says so again */
+		return; /* safe to drop: reports are periodic */
 	memcpy(place->name, name, strlen(name) + 1);
 	place->heard_us = c->ops.now_us(c->ops.arg);
 	place->said = *said;
@@ -45,7 +47,7 @@ void core_take_report(struct core *c, const char *peer, const uint8_t *bytes, si
 		keep(c, peer, &said);
 }
 
-/* To whom it is linked, whether that one hears it or not. */
+/* Send the report to every connected peer, whether or not that peer is receiving our heartbeats. */
 static void send_all(struct core *c, const struct member_report *said)
 {
 	struct cluster_status *status = malloc(sizeof *status);
@@ -55,7 +57,8 @@ static void send_all(struct core *c, const struct member_report *said)
 	report_encode(said, &b);
 	if (status != NULL && buf_status(&b) == ST_OK) {
 		cluster_status(c->cluster, &c->view, c->ops.now_us(c->ops.arg), status);
-		/* Before everything else: who catches up has a queue of large messages. */
+		/* Send as urgent, to bypass the large messages queued for a member that is catching
+		 * up. */
 		for (size_t i = 0; i < status->n_members; i++) {
 			if (!status->members[i].self && status->members[i].linked)
 				core_send(c, status->members[i].name, CHANNEL_REPORT,

@@ -1,5 +1,5 @@
-/* This node's clients' requests: taken in, sent to the leader, refused where there is none. What
- * becomes of them there is core_serve.c's. */
+/* Requests from local clients: queues them and sends them to the leader, or rejects them if this
+ * node cannot serve. The leader's side is in core_serve.c. */
 #include <assert.h>
 
 #include "replica/core_internal.h"
@@ -7,11 +7,12 @@
 #include "store/watch.h"
 
 enum {
-	PENDING_POLL_US = 20000, /* pending requests are looked at this often */
-	ELECTION_PATIENCE = 4,   /* election timeouts: a leader is found sooner, or not at all */
+	PENDING_POLL_US = 20000, /* interval between checks of pending requests */
+	/* election timeouts to wait for a leader before rejecting requests */
+	ELECTION_PATIENCE = 4,
 };
 
-/* NULL: busy. */
+/* Queue a request, failing it if this node cannot serve. Returns NULL if it cannot be queued. */
 static struct request *submit(struct core *c, bool read, const uint8_t *bytes, size_t len,
                               core_done_cb cb, void *arg)
 {
@@ -47,8 +48,7 @@ enum status core_read(struct core *c, bool confirm, core_done_cb cb, void *arg)
 	return ST_OK;
 }
 
-/* Send this node's queued writes to the leader, itself or another. Before the members of a new
- * cluster have agreed on a state version, clients' writes wait. */
+/* Client writes stay queued until the members of a new cluster have agreed on a state version. */
 void core_send_writes(struct core *c, int64_t now_us)
 {
 	const bool agreed = core_agreed(c);
@@ -69,7 +69,8 @@ void core_send_writes(struct core *c, int64_t now_us)
 		if (c->view.role == ROLE_LEADER) {
 			core_propose(c, &self, q->bytes, q->len);
 			if (q->state == REQUEST_QUEUED)
-				return; /* too much in flight: the next turn tries again */
+				/* too many proposals in flight; retry in the next iteration */
+				return;
 		} else {
 			struct forward f = {.type = FORWARD_WRITE,
 			                    .request = q->id,
@@ -81,7 +82,6 @@ void core_send_writes(struct core *c, int64_t now_us)
 	}
 }
 
-/* Gather the reads that came since the last turn into one batch, and ask for its index. */
 void core_send_reads(struct core *c, int64_t now_us)
 {
 	const char *leader = core_leader_name(c);
@@ -90,7 +90,8 @@ void core_send_reads(struct core *c, int64_t now_us)
 
 	if (leader == NULL)
 		return;
-	/* The question is our word that we follow (take_read()): no namesake may get it. */
+	/* A read request also confirms its recipient's leadership (see handle_read_request()), so
+	 * it must not reach another incarnation with the same name. */
 	if (c->view.role != ROLE_LEADER && cluster_peer_id(c->cluster, leader) != c->view.leader_id)
 		return;
 	b = requests_open_batch(&c->requests, &c->view, now_us);
@@ -100,7 +101,7 @@ void core_send_reads(struct core *c, int64_t now_us)
 	if (c->view.role == ROLE_LEADER && c->config.reads_by_lease && !b->confirm &&
 	    core_reads_valid(c)) {
 		b->confirmed =
-		    true; /* the reader asks core_reads_valid() again after it has read */
+		    true; /* the reader checks core_reads_valid() again after reading */
 		b->index = c->view.commit;
 	} else if (c->view.role == ROLE_LEADER) {
 		const struct asker self = {.local = true, .request = b->id};
@@ -128,10 +129,11 @@ bool core_refuses(const struct core *c, enum status *ret_why)
 	}
 	switch (cluster_state(c->cluster)) {
 	case CLUSTER_FENCED:
-		/* With a majority in sight a leader is being elected: requests wait for it, and are
-		 * confirmed like all others. If that takes long, the leader is one whom this node
-		 * does not reach. */
-		*ret_why = c->disk_hangs ? ST_BEHIND : ST_FENCED; /* it cannot note a new term */
+		/* If a majority is reachable, an election is in progress: requests wait for it and
+		 * are then confirmed as usual. If it takes too long, assume that there is a leader
+		 * which this node cannot reach. */
+		/* a stalled disk cannot persist a new term */
+		*ret_why = c->disk_hangs ? ST_BEHIND : ST_FENCED;
 		return cluster_in_minority(c->cluster, &c->view) ||
 		       c->ops.now_us(c->ops.arg) -
 		               cluster_election_possible_us(c->cluster, &c->view) >
@@ -155,7 +157,8 @@ void core_review_requests(struct core *c, int64_t now_us)
 	enum status why;
 	const bool refuses = core_refuses(c, &why);
 
-	/* Who watches would wait for news that others have. */
+	/* Wake all watchers, which would otherwise wait for updates that only other nodes
+	 * receive. */
 	if (refuses && !c->refusing)
 		watches_note(c->watches, NULL);
 	c->refusing = refuses;

@@ -1,18 +1,20 @@
-/* Full synchronisation, to its end.
+/* Full resync state machine.
  *
- *   idle --asked for--> comparing --all are equal, or nobody can be replaced--> idle
- *   comparing --a member was told to start over--> returning --it votes again--> comparing
+ *   IDLE      -> COMPARING  an operator requests a resync
+ *   COMPARING -> IDLE       all members match, or none can be resynced
+ *   COMPARING -> REJOINING  a member was instructed to resync
+ *   REJOINING -> COMPARING  that member has rejoined
  *
- * In the end an operator knows of each member whether it has the state of the majority, at which
- * index, and with which digest; after FULL_PATIENCE_US also who is not back. The first comparison
- * is awaited as long as it takes: it has a bound of its own. */
+ * The report shows for each member whether it has the majority's state, with the index and digest.
+ * After RESYNC_TIMEOUT_US it is delivered anyway and shows which members have not rejoined. That
+ * timeout does not apply to the first comparison, which has its own. */
 #include <string.h>
 
 #include "replica/core_internal.h"
 
 enum {
-	FULL_LOOK_US = 250000,  /* as soon as a person would see it */
-	FULL_AGAIN_US = 1000000 /* a comparison could not be made: an election may be under way */
+	FULL_LOOK_US = 250000,  /* short enough for interactive use */
+	FULL_AGAIN_US = 1000000 /* delay after a failed comparison, e.g. during an election */
 };
 
 static void tell(struct core *c, enum status st)
@@ -49,7 +51,7 @@ static void note(const struct core *c, struct full_node *node, const struct audi
 	const bool compared = from->outcome >= AUDIT_EQUAL;
 
 	if (node->action == FULL_STARTS_OVER && !compared)
-		return; /* still on its way back */
+		return; /* still rejoining */
 	node->self = from->self;
 	node->replaced |= from->replaced;
 	node->index = 0;
@@ -70,7 +72,8 @@ static void note(const struct core *c, struct full_node *node, const struct audi
 	}
 }
 
-/* Whoever starts over, and is not this node: that one answers while it can. */
+/* Return true if another member is resyncing and this node is not. A node that must resync itself
+ * has to reply while it still can. */
 static bool is_awaited(const struct full_report *r)
 {
 	bool awaited = false;
@@ -90,7 +93,7 @@ static void compared(void *arg, enum status st, const struct audit_round *r)
 	const int64_t now_us = c->ops.now_us(c->ops.arg);
 
 	if (f->stage != FULL_COMPARING)
-		return; /* it ended meanwhile */
+		return; /* the resync has already finished */
 	if (st != ST_OK && (f->report.n == 0 || c->closing)) {
 		tell(c, st);
 		return;
@@ -120,13 +123,13 @@ void core_full(struct core *c, core_full_cb cb, void *arg)
 	}
 	f->waiters[f->n_waiters++] = (struct full_waiter){cb, arg};
 	if (f->stage != FULL_IDLE)
-		return; /* the one under way answers */
+		return; /* share the result of the running resync */
 	f->stage = FULL_COMPARING;
 	f->until_us = c->ops.now_us(c->ops.arg) + FULL_PATIENCE_US;
 	core_validate(c, compared, c);
 }
 
-/* As another incarnation, in the role that it had, and in sight. */
+/* Return true if the member is reachable again, as a new incarnation in its previous role. */
 static bool is_back(const struct core *c, const struct full_node *node)
 {
 	for (size_t i = 0; i < c->view.n_members; i++) {
@@ -155,7 +158,7 @@ void core_full_step(struct core *c, int64_t now_us)
 	struct core_full *f = &c->full;
 
 	if (f->report.n == 0)
-		return; /* nothing is under way, or the first comparison */
+		return; /* idle, or still in the first comparison */
 	if (now_us >= f->until_us) {
 		f->report.late = true;
 		tell(c, ST_OK);

@@ -1,10 +1,10 @@
-/* The leader's answers: to this node's own requests and to members that forward theirs. */
+/* The leader's handling of reads and writes, both local and forwarded by other members. */
 #include <assert.h>
 #include <string.h>
 
 #include "replica/core_internal.h"
 
-/* An answer to a write: to the local request, or back over the link. */
+/* Deliver the result of a write to the local request or to the peer that forwarded it. */
 static void answer_write(struct core *c, const struct asker *to, enum status st, uint64_t index,
                          const uint8_t *result, size_t len)
 {
@@ -22,11 +22,12 @@ static void answer_write(struct core *c, const struct asker *to, enum status st,
 	}
 	q = requests_find(&c->requests, to->request);
 	if (q == NULL)
-		return; /* over time meanwhile */
+		return; /* already timed out */
 	if (st == ST_NOT_LEADER || st == ST_UNKNOWN || st == ST_BUSY)
-		requests_requeue(&c->requests, q); /* the same origin sequence: takes effect once */
+		/* a retry keeps its sequence number, so it is deduplicated */
+		requests_requeue(&c->requests, q);
 	else if (st != ST_OK && q->sent_again)
-		/* This sending was refused; what became of the ones before it is not known. */
+		/* This attempt was rejected, but an earlier one may have been applied. */
 		requests_finish(&c->requests, q, ST_UNKNOWN, NULL, 0);
 	else
 		requests_finish(&c->requests, q, st, result, len);
@@ -56,7 +57,8 @@ static void answer_read(struct core *c, const struct asker *to, enum status st, 
 	batch->index = index;
 }
 
-/* The time in the log is the leader's, wherever the client is (log_clock.h). */
+/* Propose a command and stamp it with the leader's log clock, regardless of which node received it
+ * (see log_clock.h). */
 static enum status propose(struct core *c, const struct proposal *p, const uint8_t *bytes,
                            size_t len)
 {
@@ -65,7 +67,7 @@ static enum status propose(struct core *c, const struct proposal *p, const uint8
 
 	if (command_type_of(bytes) == COMMAND_MARK)
 		consensus_flush(
-		    c->consensus); /* it begins its entry: all before is a state with an index */
+		    c->consensus); /* a digest checkpoint must start a log entry, so that the preceding state has an index */
 	st = consensus_propose(c->consensus, (uint64_t)(uintptr_t)p, bytes, len, &proposed);
 	if (st == ST_OK)
 		command_stamp_time(proposed, core_log_ms(c), c->ops.wall_ms(c->ops.arg));
@@ -98,7 +100,7 @@ void core_propose(struct core *c, const struct asker *from, const uint8_t *bytes
 	}
 }
 
-/* True when ERLMCP_QUORUM_SIZE asks for more than a majority of the configuration. */
+/* Return true if ERLMCP_QUORUM_SIZE requires more than a majority of the voters. */
 static bool strict_quorum(const struct core *c)
 {
 	return c->config.cluster.quorum_size / 2 > c->view.n_voters / 2;
@@ -132,14 +134,15 @@ void core_note_read(struct core *c, const struct asker *from)
 		answer_read(c, from, ST_NOT_LEADER, 0);
 		return;
 	}
-	/* The index is noted when the round opens: only then is it known whether an entry of this
-	 * term is committed (Raft thesis, section 6.4). */
+	/* The read index is recorded when the round starts, because only then is an entry of this
+	 * term known to be committed (Raft thesis, 6.4). */
 	if (serve_ask(&c->serve, from, c->view.term, 0, NULL, 0) == NULL)
 		answer_read(c, from, ST_BUSY, 0);
 }
 
-/* A member asks only the leader of its present term, and after its reads came in: so it had voted
- * for no later one by then, which is all that a round would find out from it. */
+/* Handle a follower's read index request. A follower sends it only to the leader of its current
+ * term, and only after the reads arrived. It therefore proves that the follower had not voted in a
+ * later term by then, which is all that a confirmation round would learn from it. */
 static void take_read(struct core *c, const struct asker *from)
 {
 	core_sample(c);
@@ -150,7 +153,7 @@ static void take_read(struct core *c, const struct asker *from)
 		core_note_read(c, from);
 }
 
-/* Reads that join the next round see everything committed by now. */
+/* Use the current commit index as the read index of every read that joins the next round. */
 static void note_indexes(struct core *c)
 {
 	struct queue *pos;
@@ -179,12 +182,13 @@ void core_open_round(struct core *c)
 		return;
 	if (!c->view.term_committed) {
 		consensus_settle(c->consensus);
-		return; /* asked again in the next turn */
+		return; /* retried in the next iteration */
 	}
 	note_indexes(c);
 	ev = core_cluster_event(c, CLUSTER_TICK);
 	if (cluster_open_round(c->cluster, &ev, &round, &actions) != ST_OK)
-		return; /* fenced: the askers' own deadlines or fences end these */
+		/* fenced: the requests fail when their senders time out or are fenced */
+		return;
 	serve_join_round(&c->serve, round);
 	core_perform(c, &actions);
 }
@@ -216,13 +220,13 @@ void core_drop_stale_asks(struct core *c)
 	}
 }
 
-/* The leader's answer to a write of ours. */
+/* Handle the leader's reply to a write that this node forwarded. */
 static void take_done(struct core *c, const struct forward *f)
 {
 	const struct asker self = {.local = true, .request = f->request};
 
 	if (f->st == ST_NOT_LEADER || f->st == ST_UNKNOWN || f->st == ST_BUSY)
-		return; /* the review sends it again after the retry interval */
+		return; /* core_poll_requests() resends it after the retry interval */
 	answer_write(c, &self, f->st, f->index, f->bytes, f->len);
 }
 

@@ -1,5 +1,5 @@
-/* How far each member is: asked when somebody wants to know. And the progress of a state that this
- * node fetches, told as it goes. */
+/* Replication progress: polls the members on demand, and logs the progress of this node's snapshot
+ * transfers. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,10 +8,10 @@
 #include "replica/core_internal.h"
 
 enum {
-	SYNC_PATIENCE_US = 1000000, /* members in sight answer within a round trip */
-	SYNC_PROGRESS_US = 1000000, /* a line of the log */
-	SYNC_MESSAGE_MAX = 256,     /* bytes; a few numbers */
-	SYNC_LAG = 256              /* entries that a member applies within a moment */
+	SYNC_PATIENCE_US = 1000000, /* reachable members reply within one round trip */
+	SYNC_PROGRESS_US = 1000000, /* interval between progress log lines */
+	SYNC_MESSAGE_MAX = 256,     /* bytes; a progress message holds only a few integers */
+	SYNC_LAG = 256              /* a member at most this many entries behind counts as in sync */
 };
 
 void core_sync_now(const struct core *c, struct audit_sync *ret)
@@ -36,7 +36,8 @@ void core_sync_now(const struct core *c, struct audit_sync *ret)
 	ret->elapsed_ms = (uint64_t)fetch.elapsed_ms;
 }
 
-/* Before everything else: a member that fetches or catches up has a queue of large messages. */
+/* Send b and free its contents. Urgent priority bypasses the large messages queued for a member
+ * that is fetching a snapshot or catching up. */
 static void send_soon(struct core *c, const char *peer, struct buf *b)
 {
 	if (buf_status(b) == ST_OK)
@@ -55,9 +56,9 @@ void core_answer_sync(struct core *c, const char *peer, uint64_t round)
 	send_soon(c, peer, &b);
 }
 
-/* --- Asking -------------------------------------------------------------------------- */
+/* --- Polling members ------------------------------------------------------------------------- */
 
-/* How far the members are, on this node's course of the log. */
+/* Estimate each member's lag and apply rate from this node's apply history. */
 static void reckon(struct core *c, struct sync_report *report)
 {
 	const struct course *course = &c->audit.course;
@@ -196,9 +197,10 @@ void sync_figures(const struct sync_report *r, const struct sync_node *node,
 	    r->commit == 0 ? 100 : 100.0 * (double)(r->commit - ret->lag) / (double)r->commit;
 	ret->known = r->doubt_us == 0;
 	if (!ret->known)
-		ret->state = "unknown"; /* the others may have committed more */
+		ret->state = "unknown"; /* other members may have committed more */
 	else if (node->unstored)
-		ret->state = "not_storing"; /* it may have applied all, and would lose it */
+		/* applied entries are not durable and could be lost */
+		ret->state = "not_storing";
 	else if (node->leader)
 		ret->state = "leader";
 	else
@@ -222,7 +224,7 @@ void sync_figures(const struct sync_report *r, const struct sync_node *node,
 	ret->left_s = ret->rate > 0 ? (double)ret->lag_bytes / ret->rate : -1;
 }
 
-/* --- Progress ------------------------------------------------------------------------ */
+/* --- Progress logging ------------------------------------------------------------------------ */
 
 static void tell(struct core *c, bool over)
 {

@@ -13,7 +13,7 @@ void failure_detector_init(struct failure_detector *p, int64_t low_us, int64_t h
 	p->cut_us = cut_us;
 }
 
-/* The member's place, a fresh one if need be; NULL when all are taken. */
+/* Return the peer's slot, allocating one if necessary. Returns NULL if the table is full. */
 static struct failure_detector_peer *place_of(struct failure_detector *p, const char *name)
 {
 	size_t i;
@@ -93,7 +93,7 @@ int64_t failure_detector_election_us(const struct failure_detector *p)
 		const struct failure_detector_peer *peer = &p->peers[i];
 
 		if (peer->name[0] == '\0')
-			break; /* places are given out in order */
+			break; /* slots are allocated in order */
 		want = longer(want, FAILURE_DETECTOR_PEAK_FACTOR *
 		                        longer(peer->peak_us, peer->old_peak_us));
 		want = longer(want, peer->mean_us + 8 * peer->deviation_us);

@@ -1,17 +1,17 @@
-/* How long to wait before believing in silence: the election timeout that the network deserves.
+/* Adaptive election timeout, derived from heartbeat jitter.
  *
- * Fast detection and no false alarms pull in opposite directions. On a quiet network heartbeats
- * come like clockwork and the shortest timeout is safe; where segments get lost, TCP delivers late
- * and in bursts, and the same timeout would fence healthy nodes. So the gaps between the heartbeats
- * of each member are watched: the timeout is the mean gap plus a multiple of its deviation, as
- * TCP computes its own retransmission timeout (RFC 6298), and never below a multiple of the
- * second longest gap of the last half minute (one long gap is an accident, two are the weather).
- * It grows at once and shrinks slowly.
+ * On a healthy network heartbeats are regular and the minimum timeout is safe. Under packet loss
+ * TCP delivers them late and in bursts, and the same timeout would fence healthy nodes. The
+ * detector therefore measures the gaps between each member's heartbeats. The timeout is the mean
+ * gap plus a multiple of its deviation, like TCP's retransmission timeout (RFC 6298), and at least
+ * a multiple of the second longest gap of the last 30 seconds (the longest is treated as an
+ * outlier). It rises immediately and falls slowly.
  *
- * A gap as long as the detection time is a cut, not jitter, and teaches nothing.
+ * A gap that reaches the failure detection timeout is a partition rather than jitter, and is
+ * ignored.
  *
- * Pure: time is an argument. Consensus never shortens a running promise for it, and the longest
- * timeout is bounded by the cluster's settings, so leases stay safe whatever is computed here. */
+ * Performs no I/O; the caller supplies the time. Leases are safe whatever is computed here, because
+ * Raft never shortens an outstanding promise and the cluster settings bound the timeout. */
 #ifndef REPLICA_FAILURE_DETECTOR_H
 #define REPLICA_FAILURE_DETECTOR_H
 
@@ -24,40 +24,45 @@
 enum {
 	FAILURE_DETECTOR_WINDOW_US = 15000000, /* long gaps are remembered for one to two windows */
 	FAILURE_DETECTOR_SETTLE_US =
-	    1000000, /* after a cut or on a new link TCP catches up in bursts: gaps of
-	    this first second say nothing of the network's steady state */
-	FAILURE_DETECTOR_PEAK_FACTOR = 3, /* timeout >= this many times the second longest gap: a
-	                         lost segment's recovery may itself be lost, and then once more */
+	    1000000, /* gaps are ignored for this long after a partition or reconnect, while TCP catches up in bursts */
+	/* minimum ratio of the timeout to the second longest gap; allows for two lost
+	 * retransmissions */
+	FAILURE_DETECTOR_PEAK_FACTOR = 3,
 };
 
+/* Statistics on the gaps between one peer's heartbeats. */
 struct failure_detector_peer {
-	char name[NODE_NAME_MAX]; /* "" marks a free place */
-	uint64_t epoch;           /* of the link: its first heartbeat starts anew */
-	int64_t heard_us;         /* last heartbeat */
-	int64_t settled_us;       /* gaps before this time are not learned from */
+	char name[NODE_NAME_MAX]; /* empty if the slot is free */
+	uint64_t epoch;           /* link epoch; a change restarts the settling period */
+	int64_t heard_us;         /* arrival time of the last heartbeat */
+	int64_t settled_us;       /* gaps before this time are ignored */
 	int64_t mean_us;          /* smoothed gap */
-	int64_t deviation_us;     /* smoothed deviation from it */
-	int64_t longest_us;       /* longest gap of this window */
-	int64_t peak_us;          /* second longest gap of this window */
-	int64_t old_peak_us;      /* second longest gap of the window before */
+	int64_t deviation_us;     /* smoothed deviation from mean_us */
+	int64_t longest_us;       /* longest gap in the current window */
+	int64_t peak_us;          /* second longest gap in the current window */
+	int64_t old_peak_us;      /* second longest gap in the previous window */
 };
 
+/* Heartbeat statistics of all peers, from which the election timeout is computed. */
 struct failure_detector {
-	int64_t low_us;    /* never wait less: election_ms */
-	int64_t high_us;   /* never wait more: election_max_ms */
-	int64_t cut_us;    /* gaps from here on are cuts */
-	int64_t window_us; /* the present window began */
+	int64_t low_us;    /* lower bound, from election_ms */
+	int64_t high_us;   /* upper bound, from election_max_ms */
+	int64_t cut_us;    /* gaps this long are treated as partitions */
+	int64_t window_us; /* start of the current window */
 	struct failure_detector_peer peers[MEMBERS_MAX];
 };
 
+/* Initialize the detector with the bounds of the election timeout. Heartbeat gaps of
+ * partition_gap_us or more will be ignored. */
 void failure_detector_init(struct failure_detector *p, int64_t low_us, int64_t high_us,
                            int64_t cut_us);
 
-/* A heartbeat of a member arrived over its link of this epoch. */
+/* Record a heartbeat from a peer. epoch identifies the connection on which it arrived. */
 void failure_detector_heard(struct failure_detector *p, const char *peer, uint64_t epoch,
                             int64_t now_us);
 
-/* The election timeout at present. */
+/* Return the election timeout in microseconds that suits the peer with the most heartbeat jitter,
+ * clamped to the configured bounds. */
 int64_t failure_detector_election_us(const struct failure_detector *p);
 
 #endif

@@ -1,15 +1,17 @@
-/* Requests between members: a write or a read index asked of the leader, and its answer.
+/* Wire format of the requests that members forward to the leader, and of its replies.
  *
- * Message format version 1, big-endian, behind the kind byte of the member channel:
- *   u8 version, u8 type, u64 request, then by type
- *   WRITE  command bytes to the end
- *   READ   nothing
- *   DONE   u8 status, u64 index, result bytes to the end
- *   INDEX  u8 status, u64 index
- *   ORDER  u8 order, u8 plan kind, text16 subject, text16 other
- *   ORDERED u8 status, u64 0, the answer's text to the end
- *   PRESENT u32 newest state version known; request: the process. A later release may say more
- * Documented in doc/protocol/member-channel.md. */
+ * Version 1, big-endian, following the channel byte:
+ *   u8 version, u8 type, u64 request ID, then by type
+ *   WRITE             command (remaining bytes)
+ *   READ              no payload
+ *   WRITE_REPLY       u8 status, u64 index, result (remaining bytes)
+ *   READ_REPLY        u8 status, u64 index
+ *   MEMBERSHIP        u8 command type, u8 plan kind, text16 subject, text16 other
+ *   MEMBERSHIP_REPLY  u8 status, u64 0, message text (remaining bytes)
+ *   PRESENCE          u32 newest supported state version
+ *
+ * In PRESENCE, the request ID is the sender's origin ID, and later releases may append fields. See
+ * doc/protocol/member-channel.md. */
 #ifndef REPLICA_FORWARD_H
 #define REPLICA_FORWARD_H
 
@@ -24,30 +26,36 @@ enum forward_type {
 	FORWARD_READ,
 	FORWARD_DONE,
 	FORWARD_INDEX,
-	FORWARD_ORDER,   /* about the members: an operator's, asked of another node */
-	FORWARD_ORDERED, /* the answer to it */
-	FORWARD_PRESENT, /* to the leader, unanswered: which process is here, what it knows */
+	FORWARD_ORDER,   /* an operator's membership command */
+	FORWARD_ORDERED,
+	FORWARD_PRESENT, /* announces the sender's origin ID and state version; has no reply */
 };
 
+/* A request forwarded to the leader, or the leader's reply. */
 struct forward {
 	enum forward_type type;
-	uint64_t request; /* the asker's number for it, echoed in the answer */
-	enum status st;   /* answers */
-	uint64_t index;   /* answers */
+	uint64_t request; /* chosen by the requester and echoed in the reply */
+	enum status st;   /* replies only */
+	uint64_t index;   /* replies only: log index of the write, or read index */
 	const uint8_t
-	    *bytes; /* command, result, order, text, ...; decode: points into the message */
+	    *bytes; /* payload; after decoding, points into the input */
 	size_t len;
 };
 
+/* Append the wire encoding of f to b. Check buf_status() for errors. */
 void forward_encode(const struct forward *f, struct buf *b);
 
-/* ST_MALFORMED: cut short or impossible; ST_UNSUPPORTED: another version. */
+/* Decode a forwarded request or reply. ret->bytes points into the input. Returns ST_MALFORMED if it
+ * is truncated or invalid, or ST_UNSUPPORTED for another format version. */
 CHECKED enum status forward_decode(const uint8_t *bytes, size_t len, struct forward *ret);
 
 struct order;
 
-/* The bytes of FORWARD_ORDER. ST_MALFORMED: cut short, too long or impossible. */
+/* Append a membership command to b as the payload of a FORWARD_MEMBERSHIP message. */
 void forward_put_order(struct buf *b, const struct order *order);
+
+/* Decode the payload of a FORWARD_MEMBERSHIP message. Returns ST_MALFORMED if it is truncated, too
+ * long or invalid. */
 CHECKED enum status forward_get_order(const uint8_t *bytes, size_t len, struct order *ret);
 
 #endif

@@ -14,10 +14,10 @@ void housekeeping_init(struct housekeeping *h)
 	memset(h, 0, sizeof *h);
 }
 
-/* --- Uses ------------------------------------------------------------------------------ */
+/* --- Touch batching -------------------------------------------------------------------------- */
 
-/* The slot of an id, or the free one where it would be. Ids are random, but a client may have
- * chosen them: the end of the id is as good as any other part. */
+/* Return the hash slot that holds id, or the free slot where it belongs. The whole ID is hashed,
+ * because IDs chosen by clients need not be random. */
 static uint16_t *slot_of(struct housekeeping *h, const struct session_id *id)
 {
 	size_t at = 0;
@@ -54,7 +54,7 @@ static void forget_uses(struct housekeeping *h)
 	h->n_used = 0;
 }
 
-/* --- Who is there ---------------------------------------------------------------------- */
+/* --- Presence announcements ------------------------------------------------------------------ */
 
 bool housekeeping_tells(struct housekeeping *h, const struct housekeeping_view *v)
 {
@@ -82,7 +82,7 @@ static struct housekeeping_process *process_of(struct housekeeping *h, uint64_t 
 	return NULL;
 }
 
-/* What was gathered as the leader of another term says nothing about this one. */
+/* Discard the leader state if it was collected in a different term. */
 static void follow_term(struct housekeeping *h, uint64_t term, int64_t now_us)
 {
 	if (h->term == term)
@@ -101,13 +101,14 @@ void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, ui
 
 	if (raft->role != ROLE_LEADER)
 		return;
-	/* They tell as soon as they know their leader: before its term has a committed entry. */
+	/* Members announce themselves as soon as they know the leader, which can be before its term
+	 * has a committed entry. */
 	follow_term(h, raft->term, now_us);
 	process = process_of(h, raft_id);
 
 	if (process == NULL) {
 		if (h->n_processes == MEMBERS_MAX)
-			return; /* those who left are dropped by the next sweep */
+			return; /* the next sweep frees the slots of former members */
 		process = &h->processes[h->n_processes++];
 		process->raft_id = raft_id;
 	}
@@ -138,7 +139,7 @@ static void drop_strangers(struct housekeeping *h, const struct raft_view *raft)
 	}
 }
 
-/* All other members have told of themselves at this time or later. */
+/* Return true if every other member has announced itself at or after since_us. */
 static bool all_told_since(struct housekeeping *h, const struct raft_view *raft, int64_t since_us)
 {
 	size_t i;
@@ -155,10 +156,10 @@ static bool all_told_since(struct housekeeping *h, const struct raft_view *raft,
 	return true;
 }
 
-/* --- The leader's sweep ---------------------------------------------------------------- */
+/* --- Leader sweep ---------------------------------------------------------------------------- */
 
-/* How much of the log's time may be lost with this leader: never more than half of its term, so
- * that sessions end where leaders change all the time. */
+/* Return how much log clock time may remain unpersisted, and thus be lost in a failover. Limiting
+ * it to half the leader's tenure lets sessions expire even when leadership changes frequently. */
 static int64_t unwritten_max_ms(const struct housekeeping *h, const struct housekeeping_view *v)
 {
 	const int64_t half_ms = (v->now_us - h->term_us) / 2000;
@@ -179,7 +180,8 @@ static void sweep(struct housekeeping *h, const struct housekeeping_view *v)
 	          store_next_expiry(v->store) < INT64_MAX;
 }
 
-/* The newest version that every member takes; 0: not known yet. */
+/* Return the newest state version that all members support, or STATE_VERSION_NONE if it is not yet
+ * known. */
 static uint32_t version_of_all(struct housekeeping *h, const struct housekeeping_view *v)
 {
 	uint32_t newest = store_newest(v->store);
@@ -202,7 +204,8 @@ static bool may_upgrade(struct housekeeping *h, const struct housekeeping_view *
 	    !v->raft->config_committed)
 		return false;
 	h->upgrade = version_of_all(h, v);
-	/* Nothing is taken before the first version is agreed on, and a member may be away. */
+	/* No writes are accepted until there is a state version, so do not wait indefinitely for an
+	 * unreachable member. */
 	if (h->upgrade == STATE_VERSION_NONE && present == STATE_VERSION_NONE &&
 	    v->now_us - h->term_us >= HOUSEKEEPING_SETTLE_US)
 		h->upgrade = STATE_VERSION_FIRST;
@@ -276,7 +279,7 @@ void housekeeping_command(struct housekeeping *h, enum background_job background
                           const struct command_head *head, struct buf *b)
 {
 	h->under_way[background_job] = true;
-	h->late = false; /* every command brings the time */
+	h->late = false; /* every command carries the log clock */
 	switch (background_job) {
 	case BACKGROUND_JOBS:
 		break;

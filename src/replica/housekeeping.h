@@ -28,27 +28,30 @@
 
 enum {
 	HOUSEKEEPING_TOUCH_US =
-	    1000000, /* uses are gathered so long: reading writes the log seldom */
-	HOUSEKEEPING_PRESENT_US = 1000000, /* the leader hears of each process so often */
+	    1000000, /* touches are batched for this long, so that reads cause few log writes */
+	HOUSEKEEPING_PRESENT_US = 1000000, /* interval between presence announcements */
 	HOUSEKEEPING_FRESH_US =
-	    3500000,                    /* ... and knows it for so long: two messages may be lost */
-	HOUSEKEEPING_SWEEP_US = 250000, /* the leader looks after the state so often */
-	HOUSEKEEPING_TIME_MS = 10000, /* the log's time is written down so often while nothing else
-	                          is written: no more of it is lost with the leader */
-	HOUSEKEEPING_TIME_MIN_MS = 1000, /* ... and not more often than that */
-	HOUSEKEEPING_GRACE_MS = 3000, /* expiry waits so long: a use may be in a batch under way */
+	    3500000,                    /* validity of an announcement; tolerates two lost messages */
+	HOUSEKEEPING_SWEEP_US = 250000, /* interval between the leader's sweeps of the store */
+	/* maximum interval between log clock updates when idle; bounds the time lost in a
+	 * failover */
+	HOUSEKEEPING_TIME_MS = 10000,
+	HOUSEKEEPING_TIME_MIN_MS = 1000, /* minimum interval between log clock updates */
+	/* expiry is delayed by this much, because a touch may be in flight */
+	HOUSEKEEPING_GRACE_MS = 3000,
 	HOUSEKEEPING_SETTLE_US = 2000000, /* a new cluster waits this long for versions */
 	HOUSEKEEPING_STEPS =
-	    8192, /* objects and sub-buckets looked at in one sweep: below a millisecond */
+	    8192, /* objects and sub-buckets scanned per sweep; takes under 1 ms */
 	HOUSEKEEPING_SLOTS =
-	    8192, /* hash of the gathered uses: twice as many as one touch can tell */
+	    8192, /* size of the hash table of pending touches; twice TOUCH_MAX */
 };
 
-/* What a node says about itself. */
+/* A presence announcement, which each member periodically sends to the leader. */
 struct presence {
-	uint32_t version; /* newest state version that it knows */
+	uint32_t version; /* newest state version the sender supports */
 };
 
+/* The kinds of maintenance command that housekeeping proposes. */
 enum background_job {
 	BACKGROUND_JOB_TOUCH,
 	BACKGROUND_JOB_EXPIRE,
@@ -58,69 +61,75 @@ enum background_job {
 	BACKGROUND_JOBS
 };
 
-/* What the leader knows of a member's process. */
+/* The leader's record of a member's latest presence announcement. */
 struct housekeeping_process {
-	uint64_t raft_id; /* the member */
+	uint64_t raft_id;
 	struct presence presence;
-	int64_t heard_us; /* when it last told */
+	int64_t heard_us; /* when the announcement arrived */
 };
 
+/* Scheduling state of a node's background jobs. */
 struct housekeeping {
-	struct session_id used[TOUCH_MAX];  /* since the last touch */
-	uint16_t slots[HOUSEKEEPING_SLOTS]; /* hash of them: place in used + 1; 0: free */
-	size_t n_used;                      /* of them in use */
-	int64_t touch_us;                   /* when they are proposed */
-	int64_t present_us;                 /* when the leader is told of this process next */
-	uint64_t told_leader;               /* whom it was told last, */
-	uint64_t told_term;                 /* and in which term */
+	struct session_id used[TOUCH_MAX];  /* IDs accessed since the last touch command */
+	/* hash table: index into touched + 1, or 0 if free */
+	uint16_t slots[HOUSEKEEPING_SLOTS];
+	size_t n_used;
+	int64_t touch_us;                   /* when the next touch command is due */
+	int64_t present_us;                 /* when the next presence announcement is due */
+	uint64_t told_leader;               /* recipient of the last announcement */
+	uint64_t told_term;                 /* term of the last announcement */
 
-	/* The leader's. */
-	uint64_t term;    /* in which all this was gathered; 0: none */
-	int64_t term_us;  /* when it began here */
+	/* Leader state. */
+	uint64_t term;    /* term to which the leader state belongs, or 0 */
+	int64_t term_us;  /* when this node began leading in that term */
 	int64_t sweep_us; /* when the next sweep is due */
-	struct housekeeping_process processes[MEMBERS_MAX]; /* the other members' */
-	size_t n_processes;                                 /* of them in use */
-	struct expiry_scan expiry_scan;  /* where the search for what expires is */
-	struct expiry due[EXPIRE_MAX];   /* to be proposed, */
-	size_t n_due;                    /* so many */
-	bool under_way[BACKGROUND_JOBS]; /* proposed and not decided yet; the caller
-	                           clears it */
-	bool late;                       /* the log's time is to be written down */
+	/* announcements from the other members */
+	struct housekeeping_process processes[MEMBERS_MAX];
+	size_t n_processes;
+	struct expiry_scan expiry_scan;  /* cursor of the scan for expired objects */
+	struct expiry due[EXPIRE_MAX];   /* expirations waiting to be proposed */
+	size_t n_due;
+	/* the job's command is pending; the caller clears this on completion */
+	bool under_way[BACKGROUND_JOBS];
+	bool late;                       /* the log clock needs to be persisted */
 	uint32_t upgrade;                /* state version to be proposed */
-	struct store_limits limits;      /* to be proposed; 0: as they are */
+	struct store_limits limits;      /* limits to be proposed; a zero field means unchanged */
 };
 
-/* The node as housekeeping sees it, at one moment. */
+/* The current time, node state and settings, passed as input to the housekeeping functions. */
 struct housekeeping_view {
 	int64_t now_us;
-	int64_t log_ms; /* the log's time now, which stamps commands */
+	int64_t log_ms; /* current log clock, used to timestamp commands */
 	const struct raft_view *raft;
 	struct store *store;
-	struct store_limits limits; /* as they are to be; 0: as they are */
+	struct store_limits limits; /* configured limits; a zero field means unchanged */
 };
 
+/* Initialize h with no pending jobs. */
 void housekeeping_init(struct housekeeping *h);
 
 /* A session was used without a command. False: too many, propose a touch first. */
 bool housekeeping_use(struct housekeeping *h, const struct session_id *id, int64_t now_us);
 
-/* A member told of itself, this node being the leader that the term in raft is about. */
+/* Record a presence announcement from member raft_id. Ignored unless this node is the leader. */
 void housekeeping_heard(struct housekeeping *h, const struct raft_view *raft, uint64_t raft_id,
                         const struct presence *p, int64_t now_us);
 
-/* True when the leader, another member, is to be told of this process now. */
+/* Return true if this node must announce its presence to the leader now, and schedule the next
+ * announcement. Always false on the leader. */
 bool housekeeping_tells(struct housekeeping *h, const struct housekeeping_view *v);
 
-/* The next thing to propose; false: nothing now. */
+/* Store the next background job to propose in *ret. Returns false if none is due. */
 bool housekeeping_next(struct housekeeping *h, const struct housekeeping_view *v,
                        enum background_job *ret);
 
-/* Write the command of a background job that housekeeping_next() named, and count it as proposed.
- */
+/* Encode the command for a job returned by housekeeping_next_job() into b, and mark the job as in
+ * flight. */
 void housekeeping_command(struct housekeeping *h, enum background_job background_job,
                           const struct command_head *head, struct buf *b);
 
-/* When there may be something to do; INT64_MAX: never. */
+/* Return the monotonic time at which housekeeping must next run, or INT64_MAX if nothing is
+ * scheduled. */
 int64_t housekeeping_deadline_us(const struct housekeeping *h, const struct raft_view *raft);
 
 #endif

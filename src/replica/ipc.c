@@ -8,31 +8,31 @@
 #include "store/objects.h"
 #include "store/stream.h"
 
-enum { EVENTS_BYTES_MAX = 64 << 20 }; /* of one answer: the largest event, and room to spare */
+enum { EVENTS_BYTES_MAX = 64 << 20 }; /* reply size limit; well above the largest event */
 
-/* A write under way. */
+/* An IPC_WRITE request in flight. */
 struct write {
 	struct state_call call;
 	struct port *port;
 	uint64_t ticket;
 };
 
-/* A reader who waits for events. */
+/* An IPC_FOLLOW request that is waiting for stream events. */
 struct follow {
 	struct watch watch;
 	struct state_look read;
 	struct queue bucket;
-	struct queue owned; /* in the port's, or alone */
+	struct queue owned; /* link in ipc_server.with_owner, if listed */
 	struct port *port;
 	uint64_t ticket;
 	uint32_t stream;
 	uint64_t after;
 	size_t max;
-	uint64_t owner; /* whose events; 0: anybody's */
+	uint64_t owner; /* process that produces the events, or 0 for any */
 	bool patient;
-	bool awaits;    /* its session */
-	bool asking;    /* a confirmed read is under way */
-	bool forgotten; /* ... and nobody waits for it */
+	bool awaits;    /* keep waiting if the session does not exist yet */
+	bool asking;    /* a confirmed read is in flight */
+	bool forgotten; /* canceled during that read; freed when it completes */
 	enum port_outcome found;
 	uint64_t first;
 	struct buf events;
@@ -68,8 +68,8 @@ struct port_reply *port_reply_new(uint64_t ticket, enum port_outcome outcome, co
 	return r;
 }
 
-/* Every request is answered. Without memory for what it is told, its asker is told that; without
- * even that much the process is at its end, as in store_apply(). */
+/* Every request must get a reply. If even the ST_NOMEM reply cannot be allocated, abort, as
+ * store_apply() does. */
 void port_reply(struct port *p, uint64_t ticket, struct port_reply *r)
 {
 	if (r == NULL) {
@@ -108,7 +108,7 @@ static void take_write(struct port *p, const struct port_request *r)
 	state_send(p->state, &w->call, r->bytes, r->len);
 }
 
-/* --- Followers --------------------------------------------------------------------------- */
+/* --- Stream readers -------------------------------------------------------------------------- */
 
 static struct queue *bucket_of(struct port *p, uint64_t ticket)
 {
@@ -147,13 +147,15 @@ bool port_next_event(struct cursor *c, uint64_t *ret_number, struct bytes_view *
 	return true;
 }
 
-/* Copies of large events for thousands of readers would fill the memory. */
+/* Backpressure check. Without it, copying large events for thousands of readers could exhaust
+ * memory. */
 static bool has_room(const struct port *p)
 {
 	return p->ops.room == NULL || p->ops.room(p->ops.arg);
 }
 
-/* What the store has for a follower now. PORT_EVENTS without events: he has to wait. */
+/* Collect the events now available to a reader and set its outcome. IPC_EVENTS with an empty buffer
+ * means that it must wait. */
 static void search(struct follow *f, const struct store *store)
 {
 	const struct streams *streams;
@@ -172,7 +174,8 @@ static void search(struct follow *f, const struct store *store)
 	if (streams != NULL &&
 	    streams_replay(streams, f->stream, f->after, put_event, f, &f->first) == ST_OK)
 		return;
-	/* A stream begins with its first event; there is none that was never begun. */
+	/* A stream is created by its first event, so a reader at position 0 waits if the stream
+	 * does not exist. */
 	if (f->first > 0)
 		f->found = PORT_GONE;
 	else if (f->after > 0)
@@ -199,7 +202,8 @@ static bool has_owner(const struct follow *f)
 	return f->owner == 0 || state_may_work(f->port->state, f->owner, f->patient);
 }
 
-/* False: there is nothing to tell yet. */
+/* If there is an outcome to report, send the reply, free f and return true. Otherwise return
+ * false. */
 static bool tell_found(struct follow *f)
 {
 	enum status st = ST_OK;
@@ -208,7 +212,8 @@ static bool tell_found(struct follow *f)
 		tell(f, ST_OK);
 		return true;
 	}
-	/* Where a node cannot serve, new events come to others: who follows goes there. */
+	/* A node that cannot serve receives no new events, so reject the reader to make it switch
+	 * nodes. */
 	if (!state_refuses(f->port->state, &st) && has_owner(f))
 		return false;
 	if (st == ST_OK)
@@ -217,14 +222,15 @@ static bool tell_found(struct follow *f)
 	return true;
 }
 
-/* Until there is something to tell. */
+/* Register a waiting reader for the periodic liveness check of its owner, if it has one. */
 static void wait_for_news(struct follow *f)
 {
 	if (f->owner != 0)
 		queue_push(&f->port->owned, &f->owned);
 }
 
-/* What a majority has stored may be told without asking again. */
+/* Watch callback. Applied events are committed, so they can be sent without another confirmed
+ * read. */
 static void changed(struct watch *w)
 {
 	struct follow *f = CONTAINER_OF(w, struct follow, watch);
@@ -236,10 +242,11 @@ static void changed(struct watch *w)
 static void look(struct state_look *l, const struct store *store)
 {
 	(void)l;
-	(void)store; /* changed() looks, when there is time */
+	(void)store; /* on_session_changed() reads the store later */
 }
 
-/* Thousands of readers may be confirmed at once: each is told as if there was news. */
+/* Thousands of reads may be confirmed at once, so schedule each as a watch notification instead of
+ * replying here. */
 static void looked(struct state_look *l, enum status st)
 {
 	struct follow *f = CONTAINER_OF(l, struct follow, read);
@@ -306,7 +313,7 @@ static void forget(struct port *p, uint64_t ticket)
 	}
 }
 
-/* --- Pages ------------------------------------------------------------------------------- */
+/* --- Status queries -------------------------------------------------------------------------- */
 
 static void take_page(struct port *p, const struct port_request *r)
 {
@@ -324,7 +331,7 @@ static void take_page(struct port *p, const struct port_request *r)
 	buf_close(&b);
 }
 
-/* --- All --------------------------------------------------------------------------------- */
+/* --- Dispatch and lifecycle ------------------------------------------------------------------ */
 
 void port_take(struct port *p, struct port_request *r)
 {

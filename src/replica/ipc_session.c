@@ -1,4 +1,5 @@
-/* What a session is, for those on another thread: one confirmed read, told as one text. */
+/* IPC_SESSION requests: reads a session with one linearizable read and serializes it into a single
+ * reply for another thread. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +8,7 @@
 #include "store/objects.h"
 #include "store/stream.h"
 
-enum { SESSION_TEXT_MAX = 16 << 20 }; /* of keys that belong to those who ask */
+enum { SESSION_TEXT_MAX = 16 << 20 }; /* reply size limit, including the requested keys */
 
 struct session_read {
 	struct state_look read;
@@ -64,7 +65,7 @@ static void put_stream(struct session_read *r, const struct streams *streams, si
 
 	streams_at(streams, i, &s);
 	if (s.first == s.next)
-		return; /* trimmed to nothing: there is nothing to say about it */
+		return; /* omit streams whose events have all been trimmed */
 	buf_u32(&r->text, s.id);
 	buf_u64(&r->text, s.next);
 	buf_u64(&r->text, s.bytes);
@@ -138,7 +139,7 @@ void port_take_session(struct port *p, struct port_request *q)
 	state_read(p->state, &r->read);
 }
 
-/* --- Reading it --------------------------------------------------------------------------- */
+/* --- Decoding -------------------------------------------------------------------------------- */
 
 static enum status take_text(struct cursor *c, struct bytes_view *ret)
 {
@@ -150,7 +151,7 @@ static enum status take_text(struct cursor *c, struct bytes_view *ret)
 	return cursor_bytes(c, len, &ret->at);
 }
 
-/* False: that was the last. */
+/* Decode one key-value pair. Returns false at the end of the list. */
 static bool take_key(struct cursor *c, struct port_key *ret)
 {
 	uint8_t more;

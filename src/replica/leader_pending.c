@@ -80,7 +80,7 @@ void serve_drop(struct serve *s, struct ask *a)
 
 bool serve_wants_round(const struct serve *s)
 {
-	/* Asks join rounds in order, so the newest one tells. */
+	/* Rounds are assigned in order, so only the newest reply needs checking. */
 	return !queue_empty(&s->asks) && CONTAINER_OF(s->asks.prev, struct ask, link)->round == 0;
 }
 

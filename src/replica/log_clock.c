@@ -11,7 +11,8 @@ int64_t log_clock_read(struct log_clock *k, bool leads, int64_t state_ms, int64_
 	k->read_us = now_us;
 	if (leads)
 		k->time_us += passed_us;
-	/* Behind the state: others led meanwhile. Ahead of it, only a leader is. */
+	/* Catch up with time written by other leaders. Only the leader may run ahead of the
+	 * store. */
 	if (!leads || k->time_us < state_ms * 1000)
 		k->time_us = state_ms * 1000;
 	if (k->time_us > (state_ms + LOG_CLOCK_AHEAD_MS) * 1000)

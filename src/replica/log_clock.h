@@ -1,29 +1,34 @@
-/* The time that the log carries: what times to live run on.
+/* The log clock: the monotonic time carried in the Raft log, on which TTLs run.
  *
- * The leader goes on from where the state is and stamps its commands with it, so it never goes
- * back, no wall clock takes part, and it stands still while nobody leads. Time in which the
- * leader's process did not run (stopped, suspended) does not count either: nobody was served then.
+ * The leader continues from the time of the last applied command and stamps new commands with it.
+ * The clock therefore never goes backward, is independent of wall clocks, and pauses while there is
+ * no leader. It also excludes time in which the leader's process was suspended, since no client was
+ * served then.
  *
- * Pure: both clocks come as arguments. */
+ * Performs no I/O; the caller supplies both times. */
 #ifndef REPLICA_LOG_CLOCK_H
 #define REPLICA_LOG_CLOCK_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A longer silence between two readings was no waiting for work: a leader sends heartbeats. */
+/* Maximum advance of the log clock between two readings. Even an idle leader wakes up to send
+ * heartbeats, so a longer gap means that the process was stalled. */
 enum { LOG_CLOCK_STEP_US = 1000000 };
-/* So far it runs ahead of the state: a bit more than the time after which it is written down
- * anyhow. Whoever cannot write that, for want of disks, cannot write down who uses what. */
+/* Maximum lead of the log clock over the last applied command; slightly more than the interval at
+ * which it is persisted. A leader that cannot write, e.g. because disks are full, cannot refresh
+ * TTLs either, so the clock must stop. */
 enum { LOG_CLOCK_AHEAD_MS = 11000 };
 
+/* A node's copy of the replicated clock on which TTLs run. */
 struct log_clock {
-	int64_t time_us; /* the log's time */
-	int64_t read_us; /* when it was read last, by the node's monotonic clock */
+	int64_t time_us; /* current log clock value */
+	int64_t read_us; /* local monotonic time of the last reading */
 };
 
-/* The log's time in milliseconds. state_ms: that of the last applied command. To be read at least
- * once in each turn of the loop. */
+/* Advance the log clock and return it in milliseconds. state_ms is the timestamp of the last
+ * applied command, which is also the result on a follower. Call at least once per event loop
+ * iteration. */
 int64_t log_clock_read(struct log_clock *k, bool leads, int64_t state_ms, int64_t now_us);
 
 #endif

@@ -16,10 +16,10 @@ struct parts {
 	struct state *state;
 	parts_done_cb done;
 	void *arg;
-	size_t next;        /* byte of the text that goes next */
-	unsigned under_way; /* parts */
-	bool sending;       /* within send_more(): what it calls does not enter again */
-	enum status st;     /* the first that was not ST_OK ... */
+	size_t next;        /* offset in data of the next part */
+	unsigned under_way; /* parts sent and not yet completed */
+	bool sending;       /* guards fill_window() against reentry */
+	enum status st;     /* first delivery error, or ST_OK */
 	enum store_result result;
 	struct part ahead[PARTS_AHEAD];
 	size_t len;
@@ -70,7 +70,8 @@ static void send_part(struct parts *p, struct part *part)
 	state_upload(p->state, &part->call, p->len, number, bytes);
 }
 
-/* A part that is refused at once comes back within this, and is seen by the loop. */
+/* Send parts until the window is full, and complete the upload once none is in flight. A part may
+ * fail synchronously; the loop condition detects that. */
 static void send_more(struct parts *p)
 {
 	const parts_done_cb done = p->done;

@@ -1,5 +1,5 @@
-/* Sending a text that is too long for one command: its parts go ahead (store/upload.h), a few at
- * a time, so that it delays nobody. */
+/* Multipart upload of a value that is too large for one command (see store/upload.h). The parts are
+ * sent before the command, a few at a time, so that other writes are not delayed. */
 #ifndef REPLICA_PARTS_H
 #define REPLICA_PARTS_H
 
@@ -9,18 +9,24 @@
 struct parts;
 struct state;
 
-enum { PARTS_AHEAD = 8 }; /* under way: half a megabyte, less than a link buffers */
+enum { PARTS_AHEAD = 8 }; /* 512 KiB in total, less than a link's send buffer */
 
-/* Copies the text. ST_NOMEM. */
+/* Create a multipart upload with the given ID and a copy of data. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status parts_new(const struct session_id *upload, struct bytes_view text,
                               struct parts **ret);
+
+/* Return the upload's ID. The pointer is valid until p is freed. */
 const struct session_id *parts_upload(const struct parts *p);
 
-/* Send them all. done() comes once, not from within this call unless it fails: ST_OK with the first
- * result that was not RESULT_OK, if there was one; else the status of a part that did not arrive. p
- * is freed before. */
+/* Completion callback of a multipart upload. st is the first error in delivering a part. If it is
+ * ST_OK, result is the store's first error, or RESULT_OK if it accepted all parts. */
 typedef void (*parts_done_cb)(void *arg, enum status st, enum store_result result);
+
+/* Send all parts of the upload, taking ownership of p. done is called exactly once, after p has
+ * been freed. It is called before this returns only on failure. */
 void parts_send(struct parts *p, struct state *s, parts_done_cb done, void *arg);
+
+/* Free an upload that has not been passed to multipart_send(). */
 void parts_free(struct parts *p);
 
 #endif

@@ -4,7 +4,7 @@
 
 enum { REPORT_VERSION = 1, REPORT_WORDS = 10 };
 
-/* In the order of the wire, for both directions. */
+/* Fill ret with pointers to the integer fields in wire order, for both encoding and decoding. */
 static void numbers(struct member_report *r, uint64_t *ret[REPORT_WORDS])
 {
 	uint64_t *const all[REPORT_WORDS] = {

@@ -1,7 +1,8 @@
-/* What a member says of itself to all others, beside its heartbeats: so that whoever looks at one
- * node sees every member as that one sees itself, its alarms included.
+/* The status report that each member broadcasts in addition to its heartbeats, so that any node can
+ * display every member's own status and alarms.
  *
- * Nothing is decided by it. Format version 1, big-endian: doc/protocol/member-channel.md. */
+ * Reports are informational only. Format version 1, big-endian; see
+ * doc/protocol/member-channel.md. */
 #ifndef REPLICA_REPORT_H
 #define REPLICA_REPORT_H
 
@@ -13,45 +14,50 @@
 #include "cluster/limits.h"
 
 enum {
-	REPORT_SOFTWARE_MAX = 32, /* a version */
-	REPORT_ALARMS_MAX = 8,    /* that are told in full; more of them tell no more */
-	REPORT_WORD_MAX = 40,     /* an alarm's label in the metrics */
-	REPORT_BYTES_MAX = 16384  /* all of that, with the longest texts */
+	REPORT_SOFTWARE_MAX = 32, /* size of the software version string */
+	REPORT_ALARMS_MAX = 8,    /* alarms included in full; any others are only counted */
+	REPORT_WORD_MAX = 40,     /* size of an alarm's name, as used in metric labels */
+	REPORT_BYTES_MAX = 16384  /* upper bound on the size of an encoded report */
 };
 
 #define REPORT_UNKNOWN UINT64_MAX
 
+/* An active alarm in a member's status report. */
 struct report_alarm {
-	char word[REPORT_WORD_MAX]; /* alarm_word(); one of a later release is no error */
+	/* from alarm_word(); unknown names from later releases are valid */
+	char word[REPORT_WORD_MAX];
 	char text[ALARM_TEXT_MAX];
-	uint64_t age_ms; /* since it was raised */
+	uint64_t age_ms; /* time since the alarm was raised */
 };
 
+/* The status that a member periodically broadcasts to its peers, for display only. */
 struct member_report {
 	char software[REPORT_SOFTWARE_MAX];
 	uint64_t uptime_ms;
-	uint64_t state_ms;   /* in its present state for so long */
-	uint64_t sessions;   /* in its copy of the state */
-	uint64_t clients;    /* connections of clients at this node */
-	uint64_t disk_free;  /* bytes, of its data directory; REPORT_UNKNOWN, as the next */
-	uint64_t disk_size;  /* of that file system */
-	uint64_t paused_ms;  /* the last time that its process did not run; 0: it always did */
-	uint64_t stopping;   /* 1: it was told to stop */
-	uint64_t paused_ago; /* milliseconds since that ended */
-	uint64_t n_alarms;   /* that stand there; the first of them follow */
+	uint64_t state_ms;   /* time spent in the current cluster state */
+	uint64_t sessions;   /* sessions in the member's store */
+	uint64_t clients;    /* open client connections */
+	uint64_t disk_free;  /* free bytes in the data directory, or REPORT_UNKNOWN */
+	uint64_t disk_size;  /* size of that file system in bytes, or REPORT_UNKNOWN */
+	uint64_t paused_ms;  /* duration of the last process stall; 0 if there was none */
+	uint64_t stopping;   /* 1 if shutdown was requested */
+	uint64_t paused_ago; /* time since the last stall ended */
+	uint64_t n_alarms;   /* number of active alarms; may exceed REPORT_ALARMS_MAX */
 	struct report_alarm alarms[REPORT_ALARMS_MAX];
 };
 
-/* How many alarms it tells in full. */
+/* Return the number of valid entries in r->alarms. */
 static inline size_t report_alarms(const struct member_report *r)
 {
 	return r->n_alarms < REPORT_ALARMS_MAX ? (size_t)r->n_alarms : REPORT_ALARMS_MAX;
 }
 
+/* Append the wire encoding of a status report to b. Check buf_status() for errors. */
 void report_encode(const struct member_report *r, struct buf *b);
 
-/* ST_MALFORMED: cut short or impossible; ST_UNSUPPORTED: of another version. What a later release
- * says behind it is not for us. *ret is untouched on failure. */
+/* Decode a status report, ignoring trailing fields from later releases. Returns ST_MALFORMED if it
+ * is truncated or invalid, or ST_UNSUPPORTED for another format version. *ret is unchanged on
+ * failure. */
 CHECKED enum status report_decode(const uint8_t *bytes, size_t len, struct member_report *ret);
 
 #endif

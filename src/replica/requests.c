@@ -107,7 +107,7 @@ void requests_finish(struct requests *r, struct request *q, enum status st, cons
 	assert(q->state != REQUEST_DONE);
 	if (len > 0) {
 		copy = malloc(len);
-		/* The write took effect; only its result cannot be told. */
+		/* The write took effect, but its result cannot be returned. */
 		if (copy == NULL)
 			st = ST_UNKNOWN;
 		else
@@ -189,7 +189,7 @@ static uint64_t id_of(struct queue *link)
 	return CONTAINER_OF(link, struct request, link)->id;
 }
 
-/* They wait in the order in which they came: a cancellation must not overtake its call. */
+/* Preserve arrival order, so that a cancellation cannot overtake the call it cancels. */
 void requests_drop_batch(struct requests *r, struct read_batch *b)
 {
 	struct queue *later = &r->waiting;
@@ -221,7 +221,8 @@ static void review_sent(struct requests *r, const struct raft_view *raft, int64_
 	QUEUE_EACH (pos, after, &r->sent) {
 		struct request *q = CONTAINER_OF(pos, struct request, link);
 
-		/* What this node's own log holds is answered by consensus, exactly once. */
+		/* The consensus layer completes writes in this node's own log exactly once, so they
+		 * are never resent. */
 		if (q->leader_id == raft->self_id)
 			continue;
 		if (asked_in_vain(q->leader_id, q->term, q->sent_us, raft, now_us))
@@ -252,7 +253,8 @@ void requests_serve(struct requests *r, uint64_t applied)
 	}
 }
 
-/* Those behind one that is asked again go with it, or they would be answered first. */
+/* When a batch is retried, retry all later unconfirmed batches too, so that they cannot complete
+ * before it. */
 static void review_batches(struct requests *r, const struct raft_view *raft, int64_t now_us)
 {
 	struct queue *pos;
@@ -323,7 +325,7 @@ void requests_deliver(struct requests *r)
 		struct request *q = CONTAINER_OF(queue_front(&r->done), struct request, link);
 		const struct request copy = *q;
 
-		/* The callback may add requests; q is gone by then, its result is not. */
+		/* The callback may add requests, so free q first and keep only its result. */
 		q->bytes = NULL;
 		request_free(r, q);
 		copy.cb(copy.arg, copy.st, copy.bytes, copy.len);

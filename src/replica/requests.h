@@ -1,15 +1,15 @@
-/* Client requests of this node that wait for the cluster: origin side.
+/* Tracks the reads and writes that originate on this node while they wait for the cluster.
  *
- * A write stays here until its commit is known or its time is over; it is sent again, with the
- * same origin sequence, whenever the leader it was sent to is gone or silent, so that it takes
- * effect once. Reads are gathered into batches; one read index answers a whole batch.
+ * A write stays pending until it is known to be committed or its deadline passes. If the leader
+ * changes or does not reply, the write is resent with the same origin sequence number, so it takes
+ * effect at most once. Reads are batched, and one read index serves a whole batch.
  *
- *   write: queued --sent to the leader--> sent --answer--> done
- *             ^------ leader gone, silent, refused -----'
- *   read:  waiting --batch opened--> asked --index--> applied --> done
- *             ^------ leader gone, silent ------'
+ *   write: queued --sent to the leader--> sent --reply--> done
+ *             ^--- new leader, timeout, rejected ---'
+ *   read: waiting --batch opened--> requested --index--> applied --> done
+ *             ^--- new leader, timeout ---'
  *
- * Pure bookkeeping: time comes as an argument, sending is the caller's. */
+ * Performs no I/O: the caller supplies the time and sends the messages. */
 #ifndef REPLICA_REQUESTS_H
 #define REPLICA_REQUESTS_H
 
@@ -22,96 +22,116 @@
 #include "replica/core.h"
 
 enum {
-	REQUESTS_MAX = 65536, /* pending requests of one node: 64 Ki x 1 KiB stays below 100 MiB */
-	REQUEST_BUCKETS = 1024,    /* hash of pending requests by number */
-	REQUEST_RETRY_US = 150000, /* an unanswered request is asked again: several round trips, and
-	                              below the shortest election timeout */
+	REQUESTS_MAX = 65536, /* pending requests per node; at 1 KiB each, less than 100 MiB */
+	REQUEST_BUCKETS = 1024,    /* size of the hash table of pending requests */
+	/* delay before an unanswered request is resent: several round trips, but less than the
+	 * minimum election timeout */
+	REQUEST_RETRY_US = 150000,
 };
 
 enum request_state { REQUEST_QUEUED, REQUEST_SENT, REQUEST_DONE };
 
+/* A read or write of the replicated store that this node has accepted and whose callback has not
+ * run yet. Owned by struct requests. */
 struct request {
-	struct queue link;   /* in exactly one of the lists below */
+	struct queue link;   /* in exactly one list of struct requests, or in a read batch */
 	struct queue bucket; /* in requests.by_id */
-	uint64_t id;         /* this node's number for it */
+	uint64_t id;         /* sequence number, local to this node */
 	enum request_state state;
-	bool read;           /* a read (of a batch) or a write */
-	bool confirm;        /* read: by a round even under reads = lease */
-	bool ever_sent;      /* write: it may have reached a leader */
-	bool sent_again;     /* write: an earlier sending may still take effect */
-	int64_t deadline_us; /* then it fails */
-	int64_t sent_us;     /* when it was last sent */
-	uint64_t leader_id;  /* whom it was sent to */
-	uint64_t term;       /* in which term */
+	bool read;           /* true for a read, false for a write */
+	bool confirm;        /* read needs a confirmation round even with reads = lease */
+	bool ever_sent;      /* write may have reached a leader */
+	bool sent_again;     /* write was resent; an earlier attempt may still commit */
+	int64_t deadline_us; /* time at which the request times out */
+	int64_t sent_us;     /* time of the last attempt */
+	uint64_t leader_id;  /* leader that the last attempt was sent to */
+	uint64_t term;       /* Raft term of the last attempt */
 	core_done_cb cb;
 	void *arg;
 	enum status st; /* outcome, once done */
-	uint8_t *bytes; /* write: the command; done: the result. Owned */
+	uint8_t *bytes; /* encoded command, replaced by its result once done; owned */
 	size_t len;
 };
 
-/* Reads that wait for one read index together. */
+/* A group of linearizable reads that share one read index request to the leader (Raft thesis,
+ * 6.4). */
 struct read_batch {
 	struct queue link;
-	struct queue reads; /* of struct request */
-	uint64_t id;        /* echoed by the leader */
+	struct queue reads; /* list of struct request */
+	uint64_t id;        /* echoed in the leader's reply */
 	uint64_t leader_id;
 	uint64_t term;
-	uint64_t index; /* may be served once this is applied; valid when confirmed */
-	bool confirm;   /* some read of it wants a round even under reads = lease */
-	bool confirmed; /* index may be relied on */
+	uint64_t index; /* read index that must be applied first; valid once confirmed */
+	bool confirm;   /* a read needs a confirmation round even with reads = lease */
+	bool confirmed; /* the leader has confirmed the read index */
 	int64_t asked_us;
 };
 
+/* All pending reads and writes that originate on this node, queued by state and indexed by ID. */
 struct requests {
 	uint64_t next_id;
-	size_t n;             /* requests in any list */
-	uint64_t refused;     /* because there were REQUESTS_MAX */
+	size_t n;             /* total number of requests in all lists */
+	uint64_t refused;     /* requests rejected because REQUESTS_MAX was reached */
 	struct queue queued;  /* writes to send, oldest first */
-	struct queue sent;    /* writes that wait for an answer */
-	struct queue waiting; /* reads without a batch */
-	struct queue batches; /* of struct read_batch */
-	struct queue done;    /* finished, callback not yet made */
+	struct queue sent;    /* writes awaiting a reply */
+	struct queue waiting; /* reads not yet assigned to a batch */
+	struct queue batches; /* list of struct read_batch */
+	struct queue done;    /* finished requests whose callback has not run yet */
 	struct queue by_id[REQUEST_BUCKETS];
 };
 
+/* Initialize an empty table of pending requests. */
 void requests_init(struct requests *r);
-/* Release everything without callbacks. */
+/* Free all pending requests and read batches without invoking their callbacks. */
 void requests_close(struct requests *r);
 
-/* Take in a request; NULL when out of memory or REQUESTS_MAX are pending. */
+/* Queue a read, or a write with a copy of the encoded command in bytes. cb is invoked by
+ * requests_run_callbacks() once the request finishes or times out at deadline_us. Returns the
+ * request, which r owns, or NULL if out of memory or REQUESTS_MAX requests are pending. */
 struct request *requests_add(struct requests *r, bool read, const uint8_t *bytes, size_t len,
                              int64_t deadline_us, core_done_cb cb, void *arg);
 
-/* The pending write with this number, or NULL. */
+/* Return the unfinished write with the given ID, or NULL if there is none. */
 struct request *requests_find(struct requests *r, uint64_t id);
 
-/* Move a request to the finished ones. result is copied. */
+/* Finish request q with status st and a copy of result. If the copy cannot be allocated, the status
+ * becomes ST_UNKNOWN. The callback runs later, in requests_run_callbacks(). */
 void requests_finish(struct requests *r, struct request *q, enum status st, const uint8_t *result,
                      size_t len);
 
+/* Record that the queued write q was sent to the current Raft leader at now_us. */
 void requests_mark_sent(struct requests *r, struct request *q, const struct raft_view *raft,
                         int64_t now_us);
+
+/* Move the sent write q back to the send queue so that it is retried. */
 void requests_requeue(struct requests *r, struct request *q);
 
-/* Put all waiting reads into a new batch; NULL when none waits or memory is short. */
+/* Move all waiting reads into a new batch, for which the caller requests a read index from the
+ * current leader. Returns NULL if no reads are waiting or if out of memory. */
 struct read_batch *requests_open_batch(struct requests *r, const struct raft_view *raft,
                                        int64_t now_us);
+
+/* Return the read batch with the given ID, or NULL if there is none. */
 struct read_batch *requests_find_batch(struct requests *r, uint64_t id);
-/* The batch's reads wait again, and it is forgotten. */
+/* Free read batch b and return its reads to the waiting list, in arrival order. */
 void requests_drop_batch(struct requests *r, struct read_batch *b);
 
-/* Finish the reads of confirmed batches whose index this node has applied. */
+/* Finish, with ST_OK, the reads of every confirmed batch whose read index is at most
+ * applied_index. */
 void requests_serve(struct requests *r, uint64_t applied);
 
-/* Send again what was sent to a leader that is no longer it, or that keeps silent; fail what is
- * over time. Walks everything pending: call it when the leader changed or a deadline passed. */
+/* Requeue requests whose leader has changed or has not replied within REQUEST_RETRY_US, and fail
+ * those past their deadline: with ST_UNKNOWN for a write that was sent, otherwise ST_NO_LEADER.
+ * Scans all pending requests, so call it only after a leader change or at
+ * requests_deadline_us(). */
 void requests_review(struct requests *r, const struct raft_view *raft, int64_t now_us);
 
-/* Refuse everything pending: this node is fenced or stops. */
+/* Fail all pending requests with st, because the node is fenced or shutting down. Writes that were
+ * already sent fail with ST_UNKNOWN instead, since they may still commit. */
 void requests_refuse(struct requests *r, enum status st);
 
-/* Make the callbacks of finished requests. */
+/* Invoke the callback of each finished request and free the request. Callbacks may add new
+ * requests. */
 void requests_deliver(struct requests *r);
 
 #endif

@@ -4,15 +4,15 @@
 #include <string.h>
 
 enum {
-	EMPTY_COST = 8, /* looking at an empty bucket costs as much as so many objects, at most */
-	OBJECT_BYTES = 4096 /* more of one object costs as much as another */
+	EMPTY_COST = 8, /* upper bound on the cost of an empty bucket, in objects */
+	OBJECT_BYTES = 4096 /* hashing this many bytes costs as much as one more object */
 };
 
 struct visit {
 	struct scrub *scrub;
-	uint64_t sum;     /* of what was counted anew */
-	unsigned objects; /* visited */
-	size_t cost;      /* in objects */
+	uint64_t sum;     /* sum of the recomputed digests */
+	unsigned objects; /* number of objects visited */
+	size_t cost;      /* work done, measured in objects */
 };
 
 static bool is_known(const struct scrub *s, const struct object_digests *o)

@@ -1,6 +1,6 @@
-/* Looking at memory: each object's digest is counted anew from its content and held against the one
- * that its changes kept. They differ only when memory changed by itself. A sweep goes over all
- * buckets, a few at a time, so that nothing waits for it. Pure: no clock, no I/O. */
+/* Memory scrubbing. Each object's digest is recomputed from its content and compared with the
+ * incrementally maintained one; a mismatch means memory corruption. A sweep covers all buckets in
+ * small steps so that it does not delay other work. Performs no I/O and reads no clock. */
 #ifndef REPLICA_SCRUB_H
 #define REPLICA_SCRUB_H
 
@@ -8,21 +8,24 @@
 
 #include "replica/consistency_wire.h"
 
+/* Progress and findings of the scrubber, which recomputes the store's digests to detect memory
+ * corruption. Zero-initialize before use. */
 struct scrub {
-	unsigned next;    /* bucket to look at next */
-	unsigned left;    /* buckets until this sweep is over; 0: none is under way */
-	uint64_t sweeps;  /* whole ones so far */
-	uint64_t looked;  /* objects looked at so far */
-	unsigned damaged; /* buckets of this sweep that are */
+	unsigned next;    /* next bucket to check */
+	unsigned left;    /* buckets remaining in this sweep; 0 if idle */
+	uint64_t sweeps;  /* number of completed sweeps */
+	uint64_t looked;  /* total number of objects checked */
+	unsigned damaged; /* buckets with a digest mismatch in this sweep */
 	size_t n_found;
-	struct object_digests found[AUDIT_FOUND_MAX]; /* damaged objects, the first ones */
+	struct object_digests found[AUDIT_FOUND_MAX]; /* first corrupt objects found */
 };
 
-/* Begin a sweep, or have the present one go all the way round from here. */
+/* Start a scrub sweep over all buckets. If one is in progress, keep its findings and extend it to a
+ * full cycle from the current bucket. */
 void scrub_begin(struct scrub *s);
 
-/* Look at buckets until about so many objects were seen, or as much of large ones; one bucket at
- * least. True when the sweep is over. */
+/* Advance the scrub sweep in progress by at least one bucket, stopping after about `budget`
+ * objects. Large objects count as several. Returns true when the sweep is complete. */
 bool scrub_step(struct scrub *s, const struct store *store, unsigned objects);
 
 #endif

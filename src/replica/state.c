@@ -11,18 +11,18 @@
 #include "store/limits.h"
 #include "store/result.h"
 
-enum { STREAM_BUCKETS = 1024 }; /* of appends under way: a request each, most of other streams */
+enum { STREAM_BUCKETS = 1024 }; /* hash table of pending appends, mostly on distinct streams */
 
 struct state {
-	struct core *core;                    /* NULL: on another thread */
-	state_send_cb send;                   /* ... by this */
-	void *arg;                            /* ... */
-	uint64_t owner;                       /* of this process's tasks and sessions */
-	uint64_t secret;                      /* ids of uploads are made from it ... */
-	uint64_t uploads;                     /* ... and their number */
-	size_t waiting_bytes;                 /* of calls that were not told */
-	struct buf command;                   /* being encoded */
-	struct queue streams[STREAM_BUCKETS]; /* appends under way or held, oldest first */
+	struct core *core;                    /* NULL if used outside the replica's thread */
+	state_send_cb send;                   /* forwards commands if core is NULL */
+	void *arg;                            /* argument for send */
+	uint64_t owner;                       /* owner ID for sessions that this process claims */
+	uint64_t secret;                      /* random input for deriving upload IDs */
+	uint64_t uploads;                     /* counter for deriving upload IDs */
+	size_t waiting_bytes;                 /* memory reserved by pending writes */
+	struct buf command;                   /* scratch buffer for encoding */
+	struct queue streams[STREAM_BUCKETS]; /* pending appends, oldest first */
 };
 
 enum status state_new(struct core *core, uint64_t secret, struct state **ret)
@@ -60,9 +60,9 @@ void state_free(struct state *s)
 	free(s);
 }
 
-/* --- Writes ------------------------------------------------------------------------------ */
+/* --- Writes ---------------------------------------------------------------------------------- */
 
-/* The append of a stream that goes first, or NULL. */
+/* Return the oldest pending append with the given stream hash, or NULL. */
 static struct state_call *first_of(struct state *s, uint64_t stream)
 {
 	struct queue *bucket = &s->streams[stream % STREAM_BUCKETS];
@@ -104,7 +104,7 @@ static void written(void *arg, enum status st, const uint8_t *result, size_t len
 	state_told(arg, st, result, len);
 }
 
-/* Not ST_OK: there will be no answer. */
+/* Pass the command to the replica. If this fails, no completion follows. */
 static enum status start(struct state_call *c, const uint8_t *bytes, size_t len)
 {
 	struct state *s = c->state;
@@ -115,7 +115,8 @@ static enum status start(struct state_call *c, const uint8_t *bytes, size_t len)
 	return ST_OK;
 }
 
-/* Nothing came of the command when one of its parts did not arrive. */
+/* Submit the command once its upload is complete. If a part failed, the command was never sent, so
+ * its outcome is not ST_UNKNOWN. */
 static void on_parts(void *arg, enum status st, enum store_result result)
 {
 	const struct store_answer answer = {.result = result};
@@ -144,7 +145,7 @@ static enum status launch(struct state_call *c, const uint8_t *bytes, size_t len
 	return ST_OK;
 }
 
-/* Let the next append of a stream go, and tell those that are refused at once. */
+/* Start the next deferred append on a stream, completing any that fail immediately. */
 static void go_on(struct state *s, uint64_t stream)
 {
 	struct state_call *c;
@@ -168,7 +169,7 @@ void state_told(struct state_call *c, enum status st, const uint8_t *result, siz
 		go_on(s, stream);
 }
 
-/* Until the call is told. */
+/* Reserve len bytes until the write completes. Returns false if the limit would be exceeded. */
 static bool take_room(struct state_call *c, size_t len)
 {
 	struct state *s = c->state;
@@ -180,7 +181,7 @@ static bool take_room(struct state_call *c, size_t len)
 	return true;
 }
 
-/* Keep the command until those before it are through. */
+/* Copy the command so that it can be sent after its upload and any earlier appends. */
 static bool hold(struct state_call *c, const uint8_t *bytes, size_t len)
 {
 	buf_init(&c->held, len);
@@ -188,7 +189,7 @@ static bool hold(struct state_call *c, const uint8_t *bytes, size_t len)
 	return buf_status(&c->held) == ST_OK;
 }
 
-/* 0: its order does not matter. */
+/* Return the nonzero stream hash of an append, or 0 for a command that needs no ordering. */
 static uint64_t stream_of(const struct command *cmd)
 {
 	if (cmd->type != COMMAND_APPEND)
@@ -210,7 +211,7 @@ void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, siz
 		tell(c, ST_INVALID, NULL, 0);
 		return;
 	}
-	/* Parts have the room of their text. */
+	/* Upload parts are covered by the reservation for the whole value. */
 	if (cmd.type != COMMAND_UPLOAD && !take_room(c, len)) {
 		tell(c, ST_BUSY, NULL, 0);
 		return;
@@ -228,7 +229,7 @@ void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, siz
 		state_told(c, st, NULL, 0);
 }
 
-/* --- Commands ----------------------------------------------------------------------------- */
+/* --- Commands -------------------------------------------------------------------------------- */
 
 static struct buf *begin(struct state *s, struct state_call *c)
 {
@@ -254,7 +255,8 @@ static void end(struct state_call *c)
 		refuse(c, ST_INVALID, "the command is too long");
 }
 
-/* A text that does not fit goes ahead in parts; the command names them. False: c was told. */
+/* If the value is too large for one command, prepare a multipart upload, reference it in the
+ * command header and empty *value. On failure, complete c with an error and return false. */
 static bool shorten(struct state *s, struct state_call *c, struct bytes_view *text)
 {
 	const uint64_t words[] = {s->secret, ++s->uploads};
@@ -351,7 +353,7 @@ void state_upload(struct state *s, struct state_call *c, size_t len, uint64_t pa
 	send_fields(s, c, COMMAND_UPLOAD, &f);
 }
 
-/* --- Reads -------------------------------------------------------------------------------- */
+/* --- Reads ----------------------------------------------------------------------------------- */
 
 static void read_done(void *arg, enum status st, const uint8_t *result, size_t len)
 {
@@ -362,7 +364,7 @@ static void read_done(void *arg, enum status st, const uint8_t *result, size_t l
 	(void)len;
 	if (st == ST_OK)
 		l->look(l, core_store(core));
-	/* Under reads = lease, what was read may only be told while the lease still holds. */
+	/* With reads = lease, the data is valid only if the lease still holds after the read. */
 	if (st == ST_OK && !core_reads_valid(core)) {
 		l->confirmed = true;
 		st = core_read(core, true, read_done, l);
@@ -382,7 +384,7 @@ void state_read(struct state *s, struct state_look *l)
 		l->done(l, st);
 }
 
-/* --- Changes ------------------------------------------------------------------------------ */
+/* --- Watches --------------------------------------------------------------------------------- */
 
 void state_watch(struct state *s, struct watch *w)
 {

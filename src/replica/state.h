@@ -1,16 +1,16 @@
-/* The replicated state, typed: what the Erlang functions, the client channel and MCP write and
- * read it with.
+/* Typed, asynchronous API to the replicated store, used by the Erlang functions, the client channel
+ * and the MCP gateway.
  *
- * A write names an object and says what to do; its answer comes once a majority has stored it.
- * A read sees the state as it is after everything that was acknowledged before it was asked. Who
- * watches an object hears of each change without asking.
+ * A write completes once a quorum has stored it. A read observes every write acknowledged before
+ * the read began. A watch reports changes to an object without polling.
  *
- * Appends to one stream take effect in the order in which they were asked for; all other writes may
- * overtake each other, so wait for the answer where their order matters. After ST_UNKNOWN an append
- * may still take effect behind later ones.
+ * Appends to one stream take effect in submission order. All other writes may be reordered, so wait
+ * for completion if order matters. An append that failed with ST_UNKNOWN may still take effect
+ * after later ones.
  *
- * Who asks embeds a struct state_call or state_look, and keeps it until done() comes: exactly once,
- * perhaps before the call returns. Texts and ids are copied. */
+ * The caller embeds a struct state_write or struct state_query and keeps it alive until done() is
+ * called. That happens exactly once, possibly before the submitting function returns. Values and
+ * IDs are copied. */
 #ifndef REPLICA_STATE_H
 #define REPLICA_STATE_H
 
@@ -27,101 +27,145 @@
 struct core;
 struct state;
 
-/* One write. Zeroed, then the first part filled in. */
+/* An asynchronous write to the replicated store. Zero it, set id, done and any header options, and
+ * keep it alive until done() is called. */
 struct state_call {
-	struct session_id id; /* of the object; of a create: a new one, 128 random bits */
-	/* What must hold (epoch, principal) and what a retry is known by (sequence or
-	 * request_id); all other fields are set here. Its texts live until the call returns. */
+	struct session_id id; /* target object; for a create, 128 new random bits */
+	/* The caller sets the preconditions (epoch, principal) and the idempotency key (sequence or
+	 * request_id); the other fields are filled in automatically. Referenced strings must stay
+	 * valid until the submitting function returns. */
 	struct command_head head;
-	/* ST_OK: answer says what it did. ST_INVALID: `why` says what is wrong with the command.
-	 * ST_FENCED, ST_BEHIND, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE, ST_CLOSED: nothing happened.
-	 * ST_UNKNOWN: it may have. */
+	/* Called exactly once, on completion. With ST_OK, the last argument holds the command's
+	 * result. With ST_INVALID, `error` describes what is wrong with the command. ST_FENCED,
+	 * ST_BEHIND, ST_NO_LEADER, ST_BUSY, ST_NO_SPACE and ST_CLOSED mean that the write was not
+	 * applied; ST_UNKNOWN means that it may have been. */
 	void (*done)(struct state_call *c, enum status st, const struct store_answer *answer);
-	const char *why;       /* during done() */
-	const uint8_t *result; /* the same as `answer`, as it came: store_result_decode() */
+	const char *why;       /* error description; valid only during done() */
+	const uint8_t *result; /* result in encoded form; see store_result_decode() */
 	size_t result_len;
 
-	/* private: */
+	/* Private fields. */
 	struct state *state;
-	struct queue link;    /* among appends with the same hash of their stream, or alone */
-	uint64_t stream;      /* hash of session and stream; 0: no append */
-	struct parts *parts;  /* of a text that is too long for the command; NULL: none */
-	struct buf held;      /* the command, while these or another append go first */
-	size_t waiting_bytes; /* of this call */
+	struct queue link;    /* in the hash bucket of its stream; appends only */
+	uint64_t stream;      /* hash of session and stream ID; 0 if not an append */
+	struct parts *parts;  /* upload of a value too large for the command, or NULL */
+	struct buf held;      /* command that waits for its upload or an earlier append */
+	size_t waiting_bytes; /* bytes counted toward STATE_PENDING_BYTES_MAX */
 	bool under_way;
 };
 
-/* One read. Zeroed, then the first part filled in. */
+/* An asynchronous linearizable read of the replicated store. Zero it, set the callbacks, pass it to
+ * state_read() and keep it alive until done() is called. */
 struct state_look {
-	/* Take what is wanted. May come again: then what was taken before does not count. */
+	/* Copy the required data from the store. Called again if the read is retried, in which case
+	 * the earlier data must be discarded. */
 	void (*look)(struct state_look *l, const struct store *store);
-	/* What look() took last may be told; not ST_OK: there was none, or it may not. */
+	/* Called exactly once, on completion. With ST_OK, the data from the last on_read() may be
+	 * returned to the client. Otherwise on_read() was not called, or its data must be
+	 * discarded. */
 	void (*done)(struct state_look *l, enum status st);
 
-	bool confirmed; /* by a round even under reads = lease */
+	bool confirmed; /* require a confirmation round even with reads = lease */
 
 	struct state *state; /* private */
 };
 
-/* Memory for commands under way and their texts, also of clients who have left: beyond it there is
- * ST_BUSY. */
+/* Memory limit for pending writes and their values, including those of clients that have
+ * disconnected. Writes beyond the limit fail with ST_BUSY. */
 #define STATE_WAITING_MAX ((size_t)256 << 20)
 
-/* On the core's own loop. Borrows it. secret: random, for ids that nobody else shall guess.
- * ST_NOMEM. */
+/* Create a client of the replicated store for use on the event loop of core, which must outlive it.
+ * secret is a random value that makes upload IDs unguessable. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status state_new(struct core *core, uint64_t secret, struct state **ret);
 
-/* On another thread: each command leaves through send(), which copies it, and whoever carries it to
- * that loop ends it with state_told(). There are no reads and no watches here: ipc.h. owner:
- * core_origin() of the node. ST_NOMEM. */
+/* Forward the encoded command of write c to the replica's thread. The callback must copy bytes and
+ * arrange for state_write_complete() to be called with the outcome. */
 typedef void (*state_send_cb)(void *arg, struct state_call *c, const uint8_t *bytes, size_t len);
+
+/* Create a client of the replicated store for use outside the replica's thread. Commands are
+ * forwarded through send. Reads and watches are not supported; use ipc.h for those. owner is the
+ * node's core_origin(), and secret is a random value that makes upload IDs unguessable. Returns
+ * ST_OK or ST_NOMEM. */
 CHECKED enum status state_new_remote(uint64_t owner, uint64_t secret, state_send_cb send, void *arg,
                                      struct state **ret);
+
+/* Complete write c with status st and its encoded result. Calls c->done(), then submits the next
+ * append waiting on the same stream, if any. */
 void state_told(struct state_call *c, enum status st, const uint8_t *result, size_t len);
 
-/* Nothing may be under way, and nobody watch. */
+/* Free a store client, which must have no pending operations or watches. s may be NULL. */
 void state_free(struct state *s);
 
-/* Sessions. The answer's epoch fences owners, its revision is what `expected` compares with. */
+/* Create session c->id in the replicated store and call c->done(). The result carries the session's
+ * epoch, used to fence former owners, and its revision, used for conditional writes. */
 void state_create(struct state *s, struct state_call *c, const struct session_attrs *attrs);
+
+/* Set a key of session c->id to a copy of value and call c->done(). A value too large for one
+ * command is uploaded in parts first. */
 void state_put(struct state *s, struct state_call *c, const struct command_key *key,
                struct bytes_view value);
+
+/* Remove a key from session c->id and call c->done() with the outcome. */
 void state_unset(struct state *s, struct state_call *c, const struct command_key *key);
+
+/* Delete session c->id from the replicated store and call c->done() with the outcome. */
 void state_delete(struct state *s, struct state_call *c);
-/* This process becomes the owner, under a new epoch. */
+/* Make this process the owner of session c->id. The result passed to c->done() carries the new
+ * epoch, which fences the previous owner. */
 void state_claim(struct state *s, struct state_call *c);
 
-/* Event streams: the answer's detail is the event's number. keep: newest events that stay; 0: all.
- * last: events up to this number go. */
+/* Append an event to a stream of session c->id, retaining only the newest `keep` events, or all if
+ * keep is 0. The result passed to c->done() has the event's number in its detail field. */
 void state_append(struct state *s, struct state_call *c, uint64_t stream, uint64_t keep,
                   struct bytes_view event);
+
+/* Remove the events numbered up to `last` from a stream of session c->id and call c->done(). */
 void state_trim(struct state *s, struct state_call *c, uint64_t stream, uint64_t last);
+
+/* Delete an event stream of session c->id and call c->done() with the outcome. */
 void state_close(struct state *s, struct state_call *c, uint64_t stream);
 
-/* A part of a text of len bytes, for whoever sends large ones himself: all others may be up to
- * VALUE_BYTES_MAX long and go in parts by themselves. */
+/* Write one part (numbered from 0) of upload c->id, whose total size is len bytes. Only needed by
+ * callers that manage an upload themselves: the other write functions split values of up to
+ * VALUE_BYTES_MAX automatically. */
 void state_upload(struct state *s, struct state_call *c, size_t len, uint64_t part,
                   struct bytes_view bytes);
 
-/* A command that a client encoded itself: not trusted. c->id and c->head are ignored. */
+/* Validate and submit an already encoded command, which may come from an untrusted client. The ID
+ * and header in c are ignored. A malformed command completes with ST_INVALID. */
 void state_send(struct state *s, struct state_call *c, const uint8_t *bytes, size_t len);
 
+/* Start a linearizable read. Calls query->on_read() once the local store is up to date, then
+ * query->done(). On failure, done() may run before this function returns. Replica thread only. */
 void state_read(struct state *s, struct state_look *l);
 
-/* Watch an object, there or not: w->tell comes after each turn in which it was made, changed or
- * deleted, and once more whenever the whole state was replaced, or this node began to refuse
- * requests. What it then finds in state_store() is stored by a majority, and may be told. */
+/* Watch an object, which need not exist yet. The callback of w runs after each loop iteration in
+ * which the object was created, changed or deleted, and also when the whole store is replaced or
+ * the node starts rejecting requests. What it reads from state_store() is committed and may be sent
+ * to clients. */
 void state_watch(struct state *s, struct watch *w);
-/* The same, and w->tell comes in this turn in any case. */
+/* Like state_watch(), but also run the callback in the current loop iteration, even if the object
+ * has not changed. */
 void state_watch_now(struct state *s, struct watch *w);
+
+/* Remove a watch that was registered with state_watch(). */
 void state_unwatch(struct state *s, struct watch *w);
+
+/* Return the local replica's store. It holds only committed data but may lag behind the leader; use
+ * state_read() for linearizable reads. Replica thread only. */
 const struct store *state_store(const struct state *s);
-/* The object was used: if it has a time to live, that begins anew. */
+/* Record that an object was used, which restarts its TTL if it has one. */
 void state_used(struct state *s, const struct session_id *id);
-/* core_process(), and whether another one may still work: patient: unless it certainly does not. */
+/* Return the ID that identifies this process in cluster heartbeats; see core_process(). */
 uint64_t state_process(const struct state *s);
+
+/* Return whether the node process with the given ID is presumed to be running. By default it must
+ * be reachable; with allow_unreachable, it is presumed to be running until it is known to have
+ * stopped. */
 bool state_may_work(const struct state *s, uint64_t process, bool patient);
-/* Nothing new is to be expected here, for this reason: others may serve. */
+/* Return true, with the reason in *ret_reason, if this node is currently rejecting client requests.
+ * Watchers should then expect no further updates here, although other nodes may still be
+ * serving. */
 bool state_refuses(const struct state *s, enum status *ret_why);
 
 #endif

@@ -1,7 +1,7 @@
-/* Applying commands. A command that its node sent again is found in the table of results, one that
- * its client sent again by its own number or id (retry.c): both are answered, and do nothing. Only
- * what is new is carried out (commands.c). Nothing here depends on anything but the store and the
- * command. */
+/* Applies committed commands to the store. A command resent by its origin node is detected in the
+ * deduplication table, and a client retry by its sequence number or request ID (retry.c). Both
+ * return the cached result and have no other effect. Only new commands are executed (commands.c).
+ * The outcome depends on nothing but the store and the command. */
 #include <assert.h>
 #include <string.h>
 
@@ -31,7 +31,8 @@ static struct origin_floor *origin_find(struct store *s, uint64_t id)
 	return NULL;
 }
 
-/* The origin's record, made if need be in the place of the one that was silent longest. */
+/* Mark an origin as used, creating its record if necessary. If the table is full, evict the least
+ * recently used origin. */
 static void origin_note(struct store *s, uint64_t id)
 {
 	struct origin_floor *o = origin_find(s, id);
@@ -59,8 +60,8 @@ static void origin_note(struct store *s, uint64_t id)
 	s->origins_digest += origin_hash(o);
 }
 
-/* The result that will leave the table with the next one: its command's number becomes its
- * origin's floor. */
+/* If the next insertion will evict a cached result, raise its origin's floor to that command's
+ * sequence number. */
 static void pairs_forget(struct store *s)
 {
 	const struct recent_item *item = recent_victim(&s->pairs);
@@ -103,8 +104,9 @@ static enum status result_keep(struct store *s, const struct command *cmd, const
 	return recent_add(&s->pairs, key, PAIR_BYTES, result, len);
 }
 
-/* Only those who take less than the others meet an upgrade that they do not take; and nothing but
- * an upgrade is taken before the first one. */
+/* Return whether the state version rules out this command. Only upgrades are accepted before the
+ * first upgrade. An upgrade is too new only on a node that supports fewer versions than its
+ * peers. */
 static bool is_beyond(struct store *s, const struct command *cmd)
 {
 	const uint64_t version = cmd->fields.numbers[0];
@@ -116,8 +118,8 @@ static bool is_beyond(struct store *s, const struct command *cmd)
 	return version == STATE_VERSION_NONE || version > s->newest;
 }
 
-/* Carry out what did not come from this origin before, unless a client sends it again; and keep
- * its result. */
+/* Execute a command not yet seen from its origin, unless it is a client retry, and cache the
+ * result. */
 static enum status apply_new(struct store *s, struct command *cmd, struct buf *result)
 {
 	const struct store_answer upload = upload_take(s, cmd);
@@ -156,7 +158,7 @@ static enum status answer_only(enum store_result why, struct buf *result)
 	return buf_status(result);
 }
 
-/* The log's time never goes back, whoever leads. */
+/* Advance the log clock, which never goes backward, even across leader changes. */
 static void take_time(struct store *s, struct command_head *h)
 {
 	if (h->now_ms > s->time_ms || h->wall_ms != s->wall_ms)
@@ -187,7 +189,7 @@ enum status store_apply(struct store *s, uint64_t index, const uint8_t *bytes, s
 	if (is_beyond(s, &cmd))
 		return answer_only(RESULT_UNSUPPORTED, result);
 	if (cmd.type != COMMAND_MARK)
-		take_time(s, &cmd.head); /* a mark notes the state as it was */
+		take_time(s, &cmd.head); /* a checkpoint must not change the state */
 	pair_key(&cmd.head.origin, key);
 	known = cmd.head.origin.id == 0 ? NULL : recent_find(&s->pairs, key, PAIR_BYTES);
 	if (known != NULL) {

@@ -12,21 +12,21 @@
 enum {
 	FORMAT_VERSION = 2,
 	MAGIC_LEN = 8,
-	FRAME_LEN = MAGIC_LEN + 4 + 4, /* magic, version, length of the body */
+	FRAME_LEN = MAGIC_LEN + 4 + 4, /* magic, version and body length */
 	SUM_LEN = 8,
 };
 
 static const char magic[MAGIC_LEN + 1] = "ERLMCPBK";
 
-/* Values are part of the format: never renumber. */
+/* These values are part of the file format; never renumber them. */
 enum record_kind { RECORD_CHUNK = 1, RECORD_MANIFEST = 2 };
 
 struct record {
 	uint32_t kind;
-	uint32_t chunk;       /* its number; 0 in a manifest's */
-	uint64_t len;         /* of its bytes */
-	uint64_t checksum;    /* of its bytes */
-	const uint8_t *bytes; /* in the file */
+	uint32_t chunk;       /* chunk number; 0 for the manifest */
+	uint64_t len;         /* payload length */
+	uint64_t checksum;    /* payload checksum */
+	const uint8_t *bytes; /* payload; points into the file contents */
 };
 
 void archive_put_head(struct buf *b, const struct archive_head *head)
@@ -128,7 +128,8 @@ static enum status fail(struct fault *fault, enum status st, size_t at, const ch
 	return st;
 }
 
-/* The head's frame: magic, version, length, checksum. *ret_len: of all of it. */
+/* Validate the file header's magic, version, length and checksum. Sets *ret_len to its total
+ * size. */
 static enum status open_frame(const uint8_t *bytes, size_t len, size_t *ret_len,
                               struct fault *fault)
 {
@@ -184,7 +185,7 @@ static enum status take_head(const uint8_t *bytes, size_t len, struct archive_he
 	return ST_OK;
 }
 
-/* The record at `at`, its bytes checked. */
+/* Parse the record at offset and verify its checksum. */
 static enum status take_record(const uint8_t *bytes, size_t len, size_t at, struct record *ret,
                                struct fault *fault)
 {
@@ -210,7 +211,7 @@ static enum status take_record(const uint8_t *bytes, size_t len, size_t at, stru
 	return ST_OK;
 }
 
-/* The manifest is the last record: walk there, checking all. */
+/* Verify every record and decode the manifest, which must be the last. */
 static enum status find_manifest(const uint8_t *bytes, size_t len, size_t at, struct manifest *ret,
                                  struct fault *fault)
 {
@@ -232,7 +233,7 @@ static enum status find_manifest(const uint8_t *bytes, size_t len, size_t at, st
 	return at == len ? ST_OK : fail(fault, ST_MALFORMED, at, "something follows the end");
 }
 
-/* All chunks into the loader. They were walked once: they are there. */
+/* Pass all chunks to the loader. find_manifest() has already validated the records. */
 static enum status load_chunks(const uint8_t *bytes, size_t len, size_t at,
                                struct image_loader *loader, struct fault *fault)
 {

@@ -1,12 +1,11 @@
-/* A backup: the whole state at one index in one file. Pure: bytes in, bytes out.
+/* Backup file format: the whole store at one log index. Performs no I/O.
  *
- *   head      magic, format version, where the state comes from, checksum
- *   records   chunks of an image (snapshot.h), in order of their numbers; then its manifest, which
- *             ends the file
+ *   header   magic, format version, source of the backup, checksum
+ *   records  the snapshot's chunks (snapshot.h) in order, then its manifest
  *
- * Each record says what it is, how long, and carries a checksum; so a file that was cut short,
- * or in which a byte changed, is refused with the offset of what is wrong, and one of another
- * format for what it is. Format: doc/protocol/backup.md. */
+ * Each record has a type, a length and a checksum, so a truncated or corrupt file is rejected with
+ * the offset of the error. A file in another format is reported as such. See
+ * doc/protocol/backup.md. */
 #ifndef STORE_ARCHIVE_H
 #define STORE_ARCHIVE_H
 
@@ -20,34 +19,41 @@ struct manifest;
 struct store;
 
 enum {
-	ARCHIVE_NODE_MAX = 256,   /* bytes of a node's name with its end */
-	ARCHIVE_HEAD_MAX = 512,   /* an encoded head */
-	ARCHIVE_RECORD_BYTES = 24 /* in front of a record's bytes */
+	ARCHIVE_NODE_MAX = 256,   /* maximum node name size, including the NUL */
+	ARCHIVE_HEAD_MAX = 512,   /* maximum size of the encoded file header */
+	ARCHIVE_RECORD_BYTES = 24 /* size of the header before each record's payload */
 };
 
-/* Where a backup comes from. */
+/* Header of a backup file, which identifies its source and summarizes the store it contains. */
 struct archive_head {
-	uint64_t cluster_id;         /* of the cluster */
-	uint64_t index;              /* of the last command in the state */
-	uint64_t digest;             /* of the whole state */
-	uint64_t sessions;           /* in it */
-	uint32_t state_version;      /* format of its chunks */
-	uint32_t promise_max_ms;     /* longest promise of the cluster: taken over on restore */
-	int64_t created_ms;          /* milliseconds since the epoch */
-	char node[ARCHIVE_NODE_MAX]; /* that made it */
+	uint64_t cluster_id;         /* source cluster */
+	uint64_t index;              /* log index of the last applied command */
+	uint64_t digest;             /* digest of the whole store */
+	uint64_t sessions;           /* number of sessions */
+	uint32_t state_version;      /* format version of the chunks */
+	uint32_t promise_max_ms;     /* the cluster's longest lease promise; inherited on restore */
+	int64_t created_ms;          /* creation time, in Unix milliseconds */
+	char node[ARCHIVE_NODE_MAX]; /* name of the node that made the backup */
 };
 
+/* Append the encoded backup file header and its checksum to b. Errors are reported by
+ * buf_status(). */
 void archive_put_head(struct buf *b, const struct archive_head *head);
 
-/* Leave room for what precedes a chunk's bytes; fill it when they are there, as the manifest says.
- * Returns where it is. */
+/* Start a chunk record of a backup by reserving space for its header in b. Returns the header's
+ * offset; append the chunk data, then pass the offset to archive_end_chunk(). */
 size_t archive_begin_chunk(struct buf *b);
+
+/* Fill in the record header that archive_begin_chunk() reserved at offset, taking the chunk's
+ * length and checksum from manifest m. */
 void archive_end_chunk(struct buf *b, size_t at, const struct manifest *m, unsigned chunk);
-/* The manifest with what precedes it. */
+/* Append the manifest record, which ends a backup file, to b. Errors are reported by
+ * buf_status(). */
 void archive_put_manifest(struct buf *b, const struct manifest *m);
 
-/* A whole backup in one go, for a state that fits into memory several times. from: cluster, node
- * and when; what is about the state is filled in. ST_NOMEM, ST_LIMIT as image_begin(). */
+/* Append a complete backup of s to b in one call. Suitable only if the store fits in memory several
+ * times. source supplies the cluster, node and time; the header fields that describe the store are
+ * filled in. Returns ST_OK, ST_NOMEM, or ST_LIMIT as for image_begin(). */
 CHECKED enum status archive_write(struct store *s, const struct archive_head *from, struct buf *b);
 
 /* Read a whole backup into s, which is new; everything is checked, down to the digest of the

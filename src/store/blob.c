@@ -9,10 +9,10 @@
 #include "base/queue.h"
 
 struct large {
-	uint64_t hash;    /* sum over the parts that are there */
-	uint64_t claimed; /* of hash: by parts whose bytes are to come */
-	size_t len;       /* of bytes */
-	size_t holders;   /* the last one releases it */
+	uint64_t hash;    /* sum of the hashes of the parts written so far */
+	uint64_t claimed; /* expected hash minus the hashes of the loaded parts */
+	size_t len;       /* size of bytes[] */
+	size_t holders;
 	uint8_t bytes[];
 };
 
@@ -23,7 +23,7 @@ static struct large *of(const uint8_t *large)
 	return (struct large *)(uintptr_t)(large - offsetof(struct large, bytes));
 }
 
-/* --- Large ones ------------------------------------------------------------------------ */
+/* --- Blobs ----------------------------------------------------------------------------------- */
 
 uint8_t *large_new(size_t len)
 {
@@ -118,7 +118,7 @@ uint64_t large_part_hash(const uint8_t *large, size_t part)
 	return part_hash(large, of(large)->len, part);
 }
 
-/* --- Any ------------------------------------------------------------------------------- */
+/* --- Values of any size ---------------------------------------------------------------------- */
 
 size_t text_room(size_t len)
 {

@@ -1,10 +1,10 @@
-/* Texts that the state keeps. A small one stands where it belongs, as a copy of what its command
- * carried. A large one, longer than any command carries, was written part by part (upload.c) and is
- * never copied again: whoever keeps it holds it, the state and the images that are being taken.
- * Which of the two a text is, its length alone says.
+/* Storage for values. A small value is copied from its command and stored inline. A value too large
+ * for one command is a blob: it is written in parts (upload.c) and then shared, without copying, by
+ * the store and any snapshots in progress through reference counting. The length alone determines
+ * which representation is used.
  *
- * Both count alike in digests: a large one by the sum of its parts' hashes, which is known once the
- * last part is there. */
+ * Both contribute to digests. A blob contributes the sum of its parts' hashes, which is known as
+ * soon as the last part arrives. */
 #ifndef STORE_BLOB_H
 #define STORE_BLOB_H
 
@@ -14,45 +14,70 @@
 
 #include "store/limits.h"
 
+/* Return whether a value of len bytes is stored as a reference-counted blob rather than inline. */
 static inline bool is_large(size_t len)
 {
 	return len > TEXT_BYTES_MAX;
 }
 
-/* --- Large ones ------------------------------------------------------------------------ */
+/* --- Blobs ----------------------------------------------------------------------------------- */
 
-/* So many zero bytes, held once; NULL: no memory. A small text may come in parts, too. */
+/* Allocate a zero-filled blob of len bytes with one reference. Returns a pointer to its data, or
+ * NULL if out of memory. len may be small, since small values can be uploaded too. */
 uint8_t *large_new(size_t len);
-void large_hold(const uint8_t *large);
-void large_release(const uint8_t *large); /* NULL is fine */
 
-/* Of a text of len bytes: the place of a part (UPLOAD_PART_BYTES each but the last), and how many
- * there are. */
+/* Acquire a reference to a blob allocated by blob_new(). Not thread-safe. */
+void large_hold(const uint8_t *large);
+
+/* Release a reference to a blob, and free the blob if it was the last. blob may be NULL. */
+void large_release(const uint8_t *large);
+
+/* Return the size of the given part of a len-byte blob. All parts but the last have
+ * UPLOAD_PART_BYTES. */
 size_t large_part_len(size_t len, size_t part);
+
+/* Return the number of parts needed to upload a value of len bytes. */
 size_t large_parts(size_t len);
 
-/* Write a part that is not there yet. */
+/* Copy one part into a blob and add it to the blob's hash. Each part may be written only once. */
 void large_write(uint8_t *large, size_t part, const uint8_t *bytes);
-/* Sum of the hashes of the parts that were written; of one part, counted anew. */
+/* Return the blob's cached hash: the sum of the hashes of the parts written so far. */
 uint64_t large_hash(const uint8_t *large);
+
+/* Compute the hash of one part of a blob from its current content. */
 uint64_t large_part_hash(const uint8_t *large, size_t part);
 
-/* The sum is said before the parts come (reading.h): each of them proves some of it. */
+/* Set a blob's hash before its content is loaded from a snapshot (reading.h). Supply the content
+ * with blob_load_part(), then check it with blob_is_verified(). */
 void large_claim(uint8_t *large, uint64_t sum);
+
+/* Copy one part into a blob and count it toward the hash given to blob_expect_hash(). */
 void large_prove(uint8_t *large, size_t part, const uint8_t *bytes);
+
+/* Return whether the hashes of the loaded parts add up to the hash given to blob_expect_hash(). */
 bool large_is_proved(const uint8_t *large);
 
-/* --- Any ------------------------------------------------------------------------------- */
+/* --- Values of any size ---------------------------------------------------------------------- */
 
-/* Bytes that a text takes behind the struct that keeps it; put it there, or hold it; let it go. */
+/* Return the inline storage that a value needs after its containing struct: len bytes, or 0 if it
+ * is stored as a blob. */
 size_t text_room(size_t len);
+
+/* Retain a value and return a pointer to the retained bytes. A small value is copied to inline_buf,
+ * which must hold value_inline_size(len) bytes. Otherwise src must be a blob, and a reference is
+ * acquired. Undo with value_release(). */
 const uint8_t *text_keep(uint8_t *room, const uint8_t *from, size_t len);
+
+/* Release a value returned by value_retain(). Drops the reference to a blob; does nothing for an
+ * inline value. */
 void text_drop(const uint8_t *text, size_t len);
 
-/* recount: from the bytes, also those of a large one. */
+/* Return the seeded hash of a stored value. For a blob, the cached hash is used unless recompute is
+ * set. */
 uint64_t text_hash(const uint8_t *text, size_t len, uint64_t seed, bool recount);
 
-/* Sum of the hashes of a text's parts, whether it came in parts or not. */
+/* Compute the hash that a blob with this content would have: the sum of its parts' hashes. data
+ * need not be a blob. */
 uint64_t large_sum(const uint8_t *text, size_t len);
 
 #endif

@@ -7,7 +7,7 @@
 #include "store/internal.h"
 #include "store/snapshot.h"
 
-enum { SUB_BUCKET_FIRST = 4 /* places on a sub-bucket that gets its first object */ };
+enum { SUB_BUCKET_FIRST = 4 /* capacity of a sub-bucket's first allocation */ };
 
 static_assert(STORE_BUCKETS == 1 << 10 && SUB_BUCKETS == 1 << 3, "the bits that name a shelf");
 
@@ -31,7 +31,7 @@ unsigned sub_bucket_of(const struct session_id *id)
 	return id->bytes[1] >> 3 & (SUB_BUCKETS - 1);
 }
 
-/* Ids differ in their first half, as good as always, which is here; the rest is elsewhere. */
+/* The cached prefix almost always decides, which avoids dereferencing the object. */
 static int item_compare(const struct sub_bucket_item *item, uint64_t prefix,
                         const struct session_id *id)
 {

@@ -1,10 +1,9 @@
-/* Where objects stand: STORE_BUCKETS buckets by the first bits of the id, each of a few
- * sub-buckets, a sub-bucket a sorted array. So everything is in order of the ids, a lookup is a
- * short search in neighbouring memory, and no table is ever so large that growing it stops the
- * world.
+/* The store's object index. The leading bits of an ID select one of STORE_BUCKETS buckets and then
+ * a sub-bucket, which is a sorted array. Objects are therefore ordered by ID, a lookup is a short
+ * search in contiguous memory, and no array is large enough for resizing to cause a stall.
  *
- * Ids are random, so all sub-buckets are about equally full: at one million objects a sub-bucket
- * has 122 of them. Ids that are not random only make it slower. */
+ * IDs are random, so sub-buckets fill evenly: about 122 entries each at one million objects.
+ * Non-random IDs affect only performance. */
 #ifndef STORE_BUCKET_H
 #define STORE_BUCKET_H
 
@@ -13,47 +12,55 @@
 
 #include "store/part.h"
 
-enum { SUB_BUCKETS = 8 }; /* in a bucket; more would cost an empty store memory */
+enum { SUB_BUCKETS = 8 }; /* per bucket; more would waste memory in an empty store */
 
+/* An entry in the store's object index. The cached ID prefix lets most comparisons avoid
+ * dereferencing the object. */
 struct sub_bucket_item {
-	uint64_t prefix;       /* first eight bytes of the id as a number */
+	uint64_t prefix;       /* first eight bytes of the ID, big-endian */
 	struct object *object; /* owned */
 };
 
+/* A sorted array of the store objects whose IDs share their leading 13 bits. */
 struct sub_bucket {
-	struct sub_bucket_item *items; /* in order of the ids; owned */
-	uint32_t n;                    /* items */
-	uint32_t cap;                  /* allocated */
-	int64_t due_ms;                /* nothing here expires before; INT64_MAX: nothing does */
+	struct sub_bucket_item *items; /* sorted by ID; owned */
+	uint32_t n;                    /* number of items */
+	uint32_t cap;                  /* capacity of items */
+	int64_t due_ms;                /* lower bound on the next expiry; INT64_MAX if nothing expires */
 };
 
+/* The store objects whose IDs share their leading 10 bits. Each bucket has its own digest and is
+ * encoded as one snapshot chunk. */
 struct bucket {
-	uint64_t digest;                            /* sum over its objects */
-	uint64_t changed;                           /* log index of its last change */
-	struct sub_bucket sub_buckets[SUB_BUCKETS]; /* by the bits of the id after the bucket's */
+	uint64_t digest;                            /* sum of the objects' digests */
+	uint64_t changed;                           /* log index of the last change */
+	/* indexed by the next three bits of the ID */
+	struct sub_bucket sub_buckets[SUB_BUCKETS];
 };
 
-/* Which sub-bucket of its bucket an id belongs to. */
+/* Return the index, within its bucket, of the sub-bucket that id belongs to. */
 unsigned sub_bucket_of(const struct session_id *id);
 
-/* First place whose id is not below this one; *ret_found: it is this one. */
+/* Return the index of the first item whose ID is greater than or equal to id, using binary search.
+ * Sets *ret_found to whether it is an exact match. */
 uint32_t sub_bucket_place(const struct sub_bucket *sub_bucket, const struct session_id *id,
                           bool *ret_found);
 
-/* The object with this id, or NULL. */
+/* Return the object with the given ID in bucket b, or NULL if there is none. */
 struct object *bucket_find(const struct bucket *b, const struct session_id *id);
 
-/* Put in an object whose id is free; takes it on success. ST_NOMEM. */
+/* Insert object o, whose ID must not be in use. Returns ST_OK and takes ownership, or ST_NOMEM. */
 CHECKED enum status bucket_add(struct bucket *b, struct object *o);
 
-/* Take out an object that is there. */
+/* Remove object o, which must be in the bucket, without freeing it. */
 void bucket_remove(struct bucket *b, const struct object *o);
 
-/* Order of the ids of two items of the same sub-bucket, or of two sub-buckets that are for the same
- * ids. */
+/* Compare two items by object ID, with a result like memcmp(). They must come from sub-buckets that
+ * cover the same ID range. */
 int sub_bucket_order(const struct sub_bucket_item *a, const struct sub_bucket_item *b);
 
-/* Release all objects, by `release`, and the sub-buckets. Works on a zeroed bucket. */
+/* Empty a bucket by calling release on each object and freeing the sub-bucket arrays. Safe on a
+ * zeroed bucket. */
 void bucket_close(struct bucket *b, void (*release)(struct object *o));
 
 #endif

@@ -1,11 +1,12 @@
-/* A chunk of the state as bytes, and back. Canonical: the same content has the same bytes on
- * every node. Layout: doc/protocol/session-state.md. */
+/* Snapshot chunk encoding. It is canonical: the same content produces the same bytes on every node.
+ * See doc/protocol/session-state.md for the layout. */
 #include "store/chunk.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* The longest part of chunk 0 by far, and encoded while a command waits: in one go. */
+/* Extend the buffer only once: these tables are by far the largest part of chunk 0, and a command
+ * waits while they are encoded. */
 static void put_recent(const struct recent *r, struct buf *b)
 {
 	size_t len = 0;
@@ -105,8 +106,8 @@ void chunk_encode(const struct store *s, unsigned chunk, struct draft *d)
 		bucket_encode(&s->buckets[chunk - 1], d);
 }
 
-/* When the item was kept: never before the one before it, or those after it would outlive their
- * time. An item without a time is as old as any. */
+/* Check that an item's timestamp is not earlier than *prev_ms, and update *prev_ms. Out-of-order
+ * items would expire late. Items without a timestamp always pass. */
 static bool follows(int64_t *before_ms, const uint8_t *item, size_t prefix)
 {
 	struct cursor c = cursor_of(item, prefix);
@@ -121,7 +122,8 @@ static bool follows(int64_t *before_ms, const uint8_t *item, size_t prefix)
 	return true;
 }
 
-/* prefix: bytes before each result, of which the first are a time. */
+/* Decode a deduplication table. Each result is preceded by `prefix` bytes that start with a
+ * timestamp. */
 static enum status get_recent(struct cursor *c, struct recent *r, size_t key_bytes, size_t prefix)
 {
 	struct store_answer answer;

@@ -1,23 +1,30 @@
-/* A chunk of the state as bytes, and back: what images are made of. */
+/* Encoding and decoding of snapshot chunks. Chunk 0 holds the store's metadata, and chunk n holds
+ * bucket n - 1. */
 #ifndef STORE_CHUNK_H
 #define STORE_CHUNK_H
 
 #include "store/internal.h"
 
-/* An empty bucket has no chunk. Nothing in it counts 0, and nothing else does. */
+/* Return whether a chunk's bucket has no objects, in which case snapshots omit the chunk. Chunk 0,
+ * the metadata, is never empty. */
 bool chunk_is_empty(const struct store *s, unsigned chunk);
 
-/* Append the chunk to d, whose text tells of failures. */
+/* Append the encoding of one snapshot chunk of s to d. Errors are reported by
+ * buf_status(&d->buf). */
 void chunk_encode(const struct store *s, unsigned chunk, struct draft *d);
 
-/* Of a bucket's chunk: one object. */
+/* Append one object to d in the snapshot chunk format: kind, length, ID and content. */
 void object_encode(const struct object *o, struct draft *d);
 
-/* Read all of c into a store that has nothing of this chunk yet, and whose index is that of the
- * image; large texts get their bytes by reading_step(). After a failure, of that as well, some of
- * it may be there: chunk_forget(). */
+/* Decode all of c as one snapshot chunk into s. The store must contain nothing from this chunk yet,
+ * and its index must be the snapshot's. Blob contents are copied later by reading_step(). Returns
+ * ST_OK, ST_MALFORMED, ST_UNSUPPORTED or ST_NOMEM. If either function fails, call chunk_discard()
+ * to remove the partially loaded data. */
 CHECKED enum status chunk_decode(struct store *s, unsigned chunk, struct cursor *c,
                                  struct reading *r);
+
+/* Remove the data that chunk_decode() loaded into s for a chunk, so that it can be decoded again
+ * after a failure. */
 void chunk_forget(struct store *s, unsigned chunk);
 
 #endif

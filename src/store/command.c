@@ -32,7 +32,7 @@ static enum status decode_guards(struct cursor *c, struct command_head *h)
 	return ST_OK;
 }
 
-/* A retry is known again by one of them. */
+/* Decode the sequence number or request ID that identifies a client retry. */
 static enum status decode_retry(struct cursor *c, unsigned flags, struct command_head *h)
 {
 	uint8_t len;
@@ -49,7 +49,7 @@ static enum status decode_retry(struct cursor *c, unsigned flags, struct command
 	return ST_OK;
 }
 
-/* Where the command's large text is. */
+/* Decode the ID and checksum of the upload that holds the command's value, if any. */
 static enum status decode_upload(struct cursor *c, unsigned flags, struct command_head *h)
 {
 	if ((flags & FLAG_UPLOAD) == 0)
@@ -148,14 +148,15 @@ static enum status body_expire(struct cursor *c, struct command *cmd)
 	return decode_list(c, cmd, SESSION_ID_BYTES + 8 + 8);
 }
 
-/* How each type goes on behind the head. */
+/* Layout of the body of each command type, in wire order. */
 static const struct {
-	bool known;      /* there is such a type */
-	bool has_id;     /* it is about one session or object */
-	uint8_t numbers; /* then come so many numbers, */
-	uint8_t texts;   /* so many texts, */
-	uint8_t large;   /* this one of which, from 1, may be an upload; 0: none */
-	enum status (*body)(struct cursor *c, struct command *cmd); /* and this, unless NULL */
+	bool known;      /* the type is defined */
+	bool has_id;     /* the body starts with an object ID */
+	uint8_t numbers; /* number of integer arguments */
+	uint8_t texts;   /* number of string arguments */
+	uint8_t large;   /* 1-based index of the string that may be uploaded; 0 if none */
+	/* decodes the rest; optional */
+	enum status (*body)(struct cursor *c, struct command *cmd);
 } shapes[COMMAND_TYPES] = {
     [COMMAND_CREATE] = {true, true, 0, 0, 0, body_create},
     [COMMAND_PUT] = {true, true, 0, 0, 1, body_put},
@@ -197,7 +198,7 @@ uint64_t command_text_sum(const uint8_t *text, size_t len)
 	return large_sum(text, len);
 }
 
-/* A command carries its text, or names the upload that has it. */
+/* A command may refer to an upload only if its type allows one and it has no inline value. */
 static bool names_its_text(struct command *cmd)
 {
 	const struct bytes_view *text = command_large_text(cmd);
@@ -289,7 +290,7 @@ uint64_t command_upgrades_to(const uint8_t *bytes, size_t len)
 	struct command cmd;
 	struct fault fault;
 
-	/* All other commands are told from it by their second byte. */
+	/* Check the type byte first to avoid decoding other commands. */
 	if (len < 2 || bytes[0] != COMMAND_VERSION || bytes[1] != COMMAND_UPGRADE ||
 	    command_decode(bytes, len, &cmd, &fault) != ST_OK)
 		return 0;

@@ -1,4 +1,5 @@
-/* Commands, written and read. Pure views, no copies. Bytes: doc/protocol/session-commands.md. */
+/* Encoding and decoding of store commands; see doc/protocol/session-commands.md. Decoding is
+ * zero-copy. The encoders append to a buffer and report errors through buf_status(). */
 #ifndef STORE_COMMAND_H
 #define STORE_COMMAND_H
 
@@ -10,118 +11,152 @@
 
 enum { COMMAND_VERSION = 1 };
 
-/* Beside the guards in the head's flags: these fields follow, too. */
+/* Command header flags that indicate which optional fields follow. They share a byte with the
+ * GUARD_* bits. */
 enum { FLAG_SEQUENCE = 4, FLAG_REQUEST_ID = 8, FLAG_UPLOAD = 16 };
 
-/* Values are part of the format: never renumber. */
+/* Types of replicated store commands. The values are part of the log format; never renumber
+ * them. */
 enum command_type {
 	COMMAND_CREATE = 1,
 	COMMAND_PUT = 2,
 	COMMAND_DELETE = 3,
-	COMMAND_UNSET = 4,   /* a key of a session goes */
-	COMMAND_CLAIM = 5,   /* a node becomes the session's owner: a new epoch */
-	COMMAND_TOUCH = 6,   /* these sessions were used, at the command's time */
-	COMMAND_EXPIRE = 7,  /* these go, unless used since the proposer looked */
-	COMMAND_MARK = 8,    /* remember the digests at this index */
-	COMMAND_UPGRADE = 9, /* from here on all members understand a newer state version */
-	COMMAND_LIMITS = 10, /* how much the store may hold */
+	COMMAND_UNSET = 4,   /* remove a key from a session */
+	COMMAND_CLAIM = 5,   /* set a session's owner and start a new epoch */
+	COMMAND_TOUCH = 6,   /* mark sessions as used at the command's time */
+	COMMAND_EXPIRE = 7,  /* delete expired objects, unless used since the proposer's scan */
+	COMMAND_MARK = 8,    /* record the digests at this log index */
+	COMMAND_UPGRADE = 9, /* switch to a newer state version that all members support */
+	COMMAND_LIMITS = 10, /* set the store's capacity limits */
 
 	/* Event stream commands. An append returns the number of the new event. */
-	COMMAND_APPEND = 16, /* stream, keep | event */
-	COMMAND_TRIM = 17,   /* stream, number up to which events go */
-	COMMAND_CLOSE = 18,  /* stream: it goes */
+	COMMAND_APPEND = 16, /* stream ID, number of events to retain | event */
+	COMMAND_TRIM = 17,   /* stream ID, last event number to remove */
+	COMMAND_CLOSE = 18,  /* ID of the stream to delete */
 
-	/* Of a text that is too long for a command. Answered with the number of missing parts. */
-	COMMAND_UPLOAD = 40, /* length of all of it, number of the part from 0 | the part */
+	/* Multipart upload of a value too large for one command. Returns the number of missing
+	 * parts. */
+	COMMAND_UPLOAD = 40, /* total length, zero-based part number | part data */
 	COMMAND_UPLOAD_DELETE = 41,
 	COMMAND_TYPES
 };
 
-/* What a create says about the session. */
+/* The attributes with which a session is created. Strings are borrowed and not NUL-terminated. */
 struct session_attrs {
-	const uint8_t *info; /* the client's name, version, ... */
+	const uint8_t *info; /* client information, such as name and version */
 	size_t info_len;
-	const uint8_t *protocol; /* protocol version agreed on */
+	const uint8_t *protocol; /* negotiated protocol version */
 	size_t protocol_len;
-	const uint8_t *capabilities; /* capabilities agreed on */
+	const uint8_t *capabilities; /* negotiated capabilities */
 	size_t capabilities_len;
-	const uint8_t *principal; /* whom it belongs to; empty: nobody in particular */
+	const uint8_t *principal; /* identity that the session belongs to; may be empty */
 	size_t principal_len;
-	uint64_t owner;  /* node that serves it; 0: none */
-	uint64_t ttl_ms; /* expires after so long without use; 0: never */
+	uint64_t owner;  /* node that serves the session; 0 if none */
+	uint64_t ttl_ms; /* idle time until expiry; 0 disables expiry */
 };
 
+/* The session key that a put or unset command modifies, with an optional compare-and-swap
+ * condition. */
 struct command_key {
 	const uint8_t *bytes;
 	size_t len;
-	bool checked;      /* the key's revision must be `expected` */
-	uint64_t expected; /* 0: there must be no such key */
+	bool checked;      /* apply only if the key's revision equals `expected` */
+	uint64_t expected; /* required revision; 0 if the key must not exist */
 };
 
-/* A session to expire, as the proposer saw it. */
+/* An entry of an expire command. The object is deleted only if it still has the activity time and
+ * revision that the proposer observed. */
 struct expiry {
 	struct session_id id;
-	int64_t active_ms; /* its last use */
-	uint64_t revision; /* its last change */
+	int64_t active_ms; /* time of last use, on the log clock */
+	uint64_t revision; /* log index of the last change */
 };
 
+/* Append to b a command that creates session id with attributes a. */
 void command_create(struct buf *b, const struct command_head *h, const struct session_id *id,
                     const struct session_attrs *a);
+
+/* Append to b a command that sets a key of session id to value. */
 void command_put(struct buf *b, const struct command_head *h, const struct session_id *id,
                  const struct command_key *key, const uint8_t *value, size_t value_len);
+
+/* Append to b a command that removes a key from session id. */
 void command_unset(struct buf *b, const struct command_head *h, const struct session_id *id,
                    const struct command_key *key);
+
+/* Append to b a command that deletes session id. */
 void command_delete(struct buf *b, const struct command_head *h, const struct session_id *id);
+
+/* Append to b a command that assigns session id to owner under a new epoch. */
 void command_claim(struct buf *b, const struct command_head *h, const struct session_id *id,
                    uint64_t owner);
-/* At most TOUCH_MAX ids. */
+/* Append to b a command that restarts the TTLs of n sessions. n must not exceed TOUCH_MAX. */
 void command_touch(struct buf *b, const struct command_head *h, const struct session_id *ids,
                    size_t n);
-/* At most EXPIRE_MAX. */
+/* Append to b a command that deletes n expired objects, except those used or changed in the
+ * meantime. n must not exceed EXPIRE_MAX. */
 void command_expire(struct buf *b, const struct command_head *h, const struct expiry *list,
                     size_t n);
+
+/* Append to b a command that makes every replica record its digests at the same log index, for a
+ * consistency check. */
 void command_mark(struct buf *b, const struct command_head *h);
+
+/* Append to b a command that raises the store's state version to version. */
 void command_upgrade(struct buf *b, const struct command_head *h, uint32_t version);
+
+/* Append to b a command that sets the store's capacity limits. A field of 0 leaves that limit
+ * unchanged. */
 void command_limits(struct buf *b, const struct command_head *h, const struct store_limits *l);
 
-/* Numbers and texts of a command, in the order of its type's comment. */
+/* Maximum number of integer and string arguments of a command. */
 enum { COMMAND_NUMBERS = 5, COMMAND_TEXTS = 1 };
+
+/* The integer and string arguments of a store command, in the order documented in enum
+ * command_type. Strings are borrowed. */
 struct command_fields {
 	uint64_t numbers[COMMAND_NUMBERS];
 	struct bytes_view texts[COMMAND_TEXTS];
 };
-/* Types from APPEND on. */
+/* Append to b a stream or upload command for object id, with the arguments in f. type must be
+ * COMMAND_APPEND or higher. */
 void command_fields(struct buf *b, const struct command_head *h, enum command_type type,
                     const struct session_id *id, const struct command_fields *f);
-/* It is about one session or object. */
+/* Return whether commands of this type target a single object and therefore carry its ID. */
 bool command_has_id(enum command_type type);
-/* How many numbers and texts a type has. */
+/* Get the number of integer and string arguments (struct command_fields) that a command type
+ * has. */
 void command_shape(enum command_type type, unsigned *ret_numbers, unsigned *ret_texts);
 
+/* A decoded store command. Its pointers refer to the buffer passed to command_decode(). */
 struct command {
 	enum command_type type;
 	struct command_head head;
-	struct cursor body; /* all behind the head: what it asks for */
+	struct cursor body; /* encoded bytes after the header */
 	struct session_id id;
 	struct session_attrs attrs; /* CREATE */
 	struct command_key key;     /* PUT, UNSET */
-	/* PUT: its value is the first text. CLAIM: owner; UPGRADE: version; LIMITS: all of them;
-	 * and from APPEND on. */
+	/* Arguments of stream and upload commands. Also holds the value for PUT (first string), the
+	 * owner for CLAIM, the version for UPGRADE and the limits for LIMITS. */
 	struct command_fields fields;
-	struct cursor list; /* TOUCH, EXPIRE: n items of the same size */
+	struct cursor list; /* TOUCH, EXPIRE: n fixed-size entries */
 	size_t n;
 };
 
-/* The one text that an upload may stand for; NULL: this type has none. */
+/* Return the argument of cmd that can be supplied by a multipart upload instead of inline, or NULL
+ * if its type has none. */
 struct bytes_view *command_large_text(struct command *cmd);
-/* Of a whole text: what a command says of its upload (command_head.upload_sum). */
+/* Compute the checksum of a complete value, as carried in the header of a command that refers to
+ * its upload. */
 uint64_t command_text_sum(const uint8_t *text, size_t len);
 
-/* The state version that the command would upgrade to; 0: it is none, or no upgrade. */
+/* Return the target state version of an encoded upgrade command, or 0 if bytes is not a valid
+ * upgrade command. */
 uint64_t command_upgrades_to(const uint8_t *bytes, size_t len);
 
-/* Read one command; ret's pointers point into bytes. ST_UNSUPPORTED for an unknown version or
- * type, ST_MALFORMED for everything else. */
+/* Decode one command into *ret, whose pointers will refer to bytes. Returns ST_OK, ST_UNSUPPORTED
+ * for an unknown version, type or flag, or ST_MALFORMED for any other error, with details in
+ * *fault. */
 CHECKED enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret,
                                    struct fault *fault);
 

@@ -3,7 +3,7 @@
 #include "store/command.h"
 #include "store/limits.h"
 
-/* Which optional fields follow. Bits of the first two are those of guards. */
+/* Return the flags that indicate which optional fields follow. The low two bits are the guards. */
 static uint8_t flags_of(const struct command_head *h)
 {
 	return (uint8_t)(h->guards | (h->sequence != 0 ? FLAG_SEQUENCE : 0) |

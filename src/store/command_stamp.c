@@ -1,4 +1,5 @@
-/* A command begins with version and type, then origin id, origin sequence, time and wall clock. */
+/* A command starts with its version and type, followed by origin ID, origin sequence number, log
+ * clock and wall clock. */
 #include "store/store.h"
 
 enum { AT_ORIGIN = 2, AT_TIME = 18 };
@@ -20,7 +21,7 @@ void command_stamp_origin(uint8_t *bytes, const struct origin *origin)
 
 unsigned command_type_of(const uint8_t *bytes)
 {
-	return bytes[1]; /* behind the version */
+	return bytes[1]; /* follows the version byte */
 }
 
 void command_stamp_time(uint8_t *bytes, int64_t now_ms, int64_t wall_ms)

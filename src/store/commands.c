@@ -6,7 +6,7 @@
 
 #include "base/cursor.h"
 
-/* Which limit a create would hit. */
+/* Return the limit that creating this session would exceed, or RESULT_OK. */
 static enum store_result create_limit(const struct store *s, const struct session_attrs *a)
 {
 	size_t len = a->info_len + a->protocol_len + a->capabilities_len + a->principal_len;
@@ -21,7 +21,7 @@ static enum store_result create_limit(const struct store *s, const struct sessio
 		return RESULT_PRINCIPAL_LIMIT;
 	if (a->ttl_ms > SESSION_TTL_MAX_MS)
 		return RESULT_TTL_LIMIT;
-	/* The nearer limit first: it is the one that its principal can do something about. */
+	/* Check the per-principal limit first, because the caller can act on it. */
 	if (principals_sessions(&s->principals, a->principal, a->principal_len) >=
 	    s->limits.principal_sessions)
 		return RESULT_PRINCIPAL_SESSIONS_LIMIT;
@@ -98,14 +98,15 @@ struct session *command_session(const struct store *s, const struct command *cmd
 	return session;
 }
 
-/* A session was used: that never goes back. */
+/* Advance the session's last-use time, which never decreases. */
 static void session_used(struct session *session, const struct command *cmd)
 {
 	if (cmd->head.now_ms > session->active_ms)
 		session->active_ms = cmd->head.now_ms;
 }
 
-/* It was used and changed: between store_change() and store_changed(). */
+/* Update the session's last-use time and revision. Call between store_begin_change() and
+ * store_end_change(). */
 static void session_written(const struct store *s, struct session *session,
                             const struct command *cmd, struct store_answer *answer)
 {
@@ -115,11 +116,11 @@ static void session_written(const struct store *s, struct session *session,
 	answer->epoch = session->epoch;
 }
 
-/* Where a command's key is in its session. */
+/* Position of a command's key within its session. */
 struct place {
 	struct session *session;
-	uint32_t at;             /* among its keys */
-	const struct entry *old; /* what is there; NULL: nothing */
+	uint32_t at;             /* index in the session's keys */
+	const struct entry *old; /* existing entry, or NULL */
 };
 
 static bool expected(const struct command_key *key, const struct entry *old,
@@ -134,7 +135,8 @@ static bool expected(const struct command_key *key, const struct entry *old,
 	return false;
 }
 
-/* Find where the command's key is, if the command may change it; else answer says why. */
+/* Locate the command's key and check all preconditions. Returns false with the reason in *reply if
+ * one fails. */
 static bool key_place(const struct store *s, const struct command *cmd, struct place *ret,
                       struct store_answer *answer)
 {
@@ -148,7 +150,7 @@ static bool key_place(const struct store *s, const struct command *cmd, struct p
 	return expected(&cmd->key, ret->old, answer);
 }
 
-/* Which limit a put would hit. */
+/* Return the limit that this put would exceed, or RESULT_OK. */
 static enum store_result put_limit(const struct store *s, const struct command *cmd,
                                    const struct place *place)
 {
@@ -288,8 +290,8 @@ static enum status do_touch(struct store *s, const struct command *cmd, struct s
 	return ST_OK;
 }
 
-/* One of an expire command's list goes if it is as the proposer saw it, and due by the log's time:
- * what was used since stays. */
+/* An object expires only if it has not been used or changed since the proposer observed it, and is
+ * due on the log clock. */
 static bool expires(const struct object *o, const struct object_seen *seen, int64_t now_ms)
 {
 	const struct object_ops *ops = object_ops_of(o->kind);

@@ -1,43 +1,61 @@
-/* What commands do to the store, once it is settled that they are new. */
+/* Execution of store commands that have passed deduplication. */
 #ifndef STORE_COMMANDS_H
 #define STORE_COMMANDS_H
 
 #include "store/command.h"
 #include "store/internal.h"
 
-/* Fills answer, whose result is OK and whose id is the command's so far. ST_NOMEM is fatal. */
+/* Execute cmd against the store. The caller initializes *reply with RESULT_OK and the command's
+ * object ID. Returns ST_OK with the outcome in *reply, even if the command is rejected, or
+ * ST_NOMEM, which is fatal. */
 CHECKED enum status command_carry_out(struct store *s, const struct command *cmd,
                                       struct store_answer *answer);
 
+/* Handler for one command type, with the same contract as command_execute(). */
 typedef enum status (*command_cb)(struct store *s, const struct command *cmd,
                                   struct store_answer *answer);
 
-/* Whether the object belongs to whom the command names, if it names anybody. */
+/* Return whether cmd may access object o. A command with a principal guard may access only that
+ * principal's sessions. */
 bool command_permitted(struct object *o, const struct command *cmd);
 
-/* The command's session if its guards hold; else NULL and answer says why. */
+/* Return the session that cmd targets. If it does not exist, or the principal or epoch guard fails,
+ * return NULL with the reason in *reply. */
 struct session *command_session(const struct store *s, const struct command *cmd,
                                 struct store_answer *answer);
 
-/* How long the command's large text may be: as the state's limit says if it came as an upload. */
+/* Return the maximum size of cmd's value in bytes: the store's configured limit if it was uploaded,
+ * or TEXT_BYTES_MAX if it is inline. */
 size_t command_text_max(const struct store *s, const struct command *cmd);
 
-/* Give the command the text of the upload that it names, which is gone then, complete or not; held
- * until upload_release(). OK also if it names none. */
+/* Attach the uploaded value that cmd refers to, and remove the upload from the store even if it is
+ * incomplete. cmd holds a reference to the value until upload_release(). The result is RESULT_OK on
+ * success or if cmd uses no upload, RESULT_NO_UPLOAD if it does not exist, and RESULT_UPLOAD_PARTS
+ * for missing parts or a checksum mismatch. */
 struct store_answer upload_take(struct store *s, struct command *cmd);
+
+/* Release the blob reference that upload_consume() attached to cmd, if any. */
 void upload_release(struct command *cmd);
 
-/* Large texts on their way: commands_upload.c. */
+/* Execute COMMAND_UPLOAD: store one part of a value, creating the upload if necessary. The reply's
+ * detail is the number of parts still missing. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status do_upload(struct store *s, const struct command *cmd,
                               struct store_answer *answer);
+
+/* Execute COMMAND_UPLOAD_DELETE: discard an upload, or report RESULT_NO_UPLOAD in *reply. */
 CHECKED enum status do_upload_delete(struct store *s, const struct command *cmd,
                                      struct store_answer *answer);
 
 /* Event stream commands, implemented in commands_parts.c. */
 CHECKED enum status do_append(struct store *s, const struct command *cmd,
                               struct store_answer *answer);
+
+/* Execute COMMAND_TRIM: remove a stream's events up to a given number. The outcome is stored in
+ * *reply. */
 CHECKED enum status do_trim(struct store *s, const struct command *cmd,
                             struct store_answer *answer);
+
+/* Execute COMMAND_CLOSE: delete an event stream of a session. The outcome is stored in *reply. */
 CHECKED enum status do_close(struct store *s, const struct command *cmd,
                              struct store_answer *answer);
 

@@ -2,7 +2,7 @@
 #include "store/commands.h"
 #include "store/stream.h"
 
-/* A session that is being changed, and the command that does it. */
+/* Context of a command that modifies a session. */
 struct change {
 	struct store *store;
 	const struct command *cmd;
@@ -10,7 +10,7 @@ struct change {
 	struct store_answer *answer;
 };
 
-/* Which limit so many bytes more would hit. */
+/* Return the limit that adding `grow` bytes to the session would exceed, or RESULT_OK. */
 static enum store_result grow_limit(const struct change *c, int64_t grow)
 {
 	const size_t cost = grow > 0 ? (size_t)grow : 0;
@@ -24,7 +24,8 @@ static enum store_result grow_limit(const struct change *c, int64_t grow)
 	return RESULT_OK;
 }
 
-/* Do it to a session whose guards hold, within store_change() and store_changed(). */
+/* Check the command's guards, then run apply between store_begin_change() and
+ * store_end_change(). */
 static enum status change(struct store *s, const struct command *cmd, struct store_answer *answer,
                           enum status (*deed)(struct change *c))
 {
@@ -45,7 +46,7 @@ static enum status change(struct store *s, const struct command *cmd, struct sto
 	return st;
 }
 
-/* The number of a stream, which has 32 bits. */
+/* Get the command's stream ID. Fails with RESULT_NO_STREAM if it does not fit in 32 bits. */
 static bool stream_of(const struct change *c, uint32_t *ret)
 {
 	if (c->cmd->fields.numbers[0] > UINT32_MAX) {
@@ -104,7 +105,7 @@ enum status do_append(struct store *s, const struct command *cmd, struct store_a
 	return change(s, cmd, answer, append);
 }
 
-/* The outcome of a step that finds the stream or not. */
+/* Convert ST_NOT_FOUND from a stream operation to the result RESULT_NO_STREAM. */
 static enum status stream_found(struct change *c, enum status st)
 {
 	if (st == ST_NOT_FOUND) {

@@ -1,4 +1,4 @@
-/* Texts that are too long for one command: their parts, and the commands that take them. */
+/* Multipart uploads of values that are too large for one command. */
 #include <string.h>
 
 #include "store/blob.h"
@@ -17,14 +17,15 @@ static struct upload *find(const struct store *s, const struct session_id *id)
 	return o != NULL && o->kind == OBJECT_UPLOAD ? upload_of(o) : NULL;
 }
 
-/* --- Parts ----------------------------------------------------------------------------- */
+/* --- Uploading parts ------------------------------------------------------------------------- */
 
 static bool part_fits(uint64_t len, uint64_t part, size_t part_len)
 {
 	return part < large_parts(len) && part_len == large_part_len(len, (size_t)part);
 }
 
-/* What stands against a new one: the whole text counts from now on. */
+/* Return the limit that a new upload would exceed, or RESULT_OK. Its full length counts from the
+ * first part on. */
 static enum store_result upload_limit(const struct store *s, uint64_t len)
 {
 	if (len > s->limits.value_bytes)
@@ -51,7 +52,7 @@ static enum status begin(struct store *s, const struct command *cmd, struct uplo
 	return st;
 }
 
-/* What stands against this part. */
+/* Return the reason to reject this part, or RESULT_OK. u is NULL for a new upload. */
 static enum store_result part_limit(const struct store *s, const struct command *cmd,
                                     const struct upload *u)
 {
@@ -110,7 +111,7 @@ enum status do_upload_delete(struct store *s, const struct command *cmd,
 	return ST_OK;
 }
 
-/* --- Taking one ------------------------------------------------------------------------ */
+/* --- Consuming an upload --------------------------------------------------------------------- */
 
 struct store_answer upload_take(struct store *s, struct command *cmd)
 {
@@ -137,7 +138,8 @@ struct store_answer upload_take(struct store *s, struct command *cmd)
 		*text = upload_text(u);
 		large_hold(text->at);
 	}
-	/* Its bytes count no longer: they are the command's, which may put them elsewhere. */
+	/* Stop counting the upload's bytes: the command now owns them and may store them
+	 * elsewhere. */
 	store_drop(s, upload_object(u));
 	return answer;
 }

@@ -6,7 +6,7 @@
 
 #include "store/objects.h"
 
-/* A page being visited. */
+/* Context of one content_hash_page() call. */
 struct visit {
 	const struct store *store;
 	content_cb cb;
@@ -18,7 +18,7 @@ static void add_number(uint64_t *sum, uint64_t number)
 	*sum = XXH64(&number, sizeof number, *sum);
 }
 
-/* Its length too: where one text ends and the next begins makes a difference. */
+/* Include the length, so that the boundaries between strings affect the hash. */
 static void add_bytes(uint64_t *sum, const uint8_t *bytes, size_t len)
 {
 	add_number(sum, len);

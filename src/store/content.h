@@ -13,6 +13,7 @@
 
 #include "store/store.h"
 
+/* Callback that receives the ID of a session and the hash of its client-visible content. */
 typedef void (*content_cb)(void *arg, const struct session_id *id, uint64_t content);
 
 /* Visit at most max sessions after `after` (NULL: from the first), in order of their ids.

@@ -6,7 +6,7 @@
 
 #include <xxhash.h>
 
-enum { CAP_FIRST = 64 }; /* an idle node pays for a few results only */
+enum { CAP_FIRST = 64 }; /* small, so that an idle node uses little memory */
 
 void recent_init(struct recent *r, size_t max, uint64_t seed)
 {
@@ -58,7 +58,7 @@ static bool slot_is(const struct recent *r, const struct recent_slot *slot, uint
 	return slot->hash == hash && item_is(&r->items[slot->place - 1], key, key_len);
 }
 
-/* The slot that holds key with that hash, or the empty one where it belongs. */
+/* Return the slot that holds key, or the empty slot where it would be inserted. */
 static size_t slot_of(const struct recent *r, uint32_t hash, const uint8_t *key, size_t key_len)
 {
 	size_t mask = 2 * r->cap - 1;
@@ -90,7 +90,7 @@ const struct recent_item *recent_victim(const struct recent *r)
 	return r->n == r->max ? recent_at(r, 0) : NULL;
 }
 
-/* Empty a slot and move later ones of the same run forward, so that searches stay short. */
+/* Empty a slot using backward-shift deletion, which keeps probe sequences short. */
 static void slot_clear(struct recent *r, size_t slot)
 {
 	size_t mask = 2 * r->cap - 1;
@@ -119,7 +119,7 @@ void recent_drop(struct recent *r)
 	r->n--;
 }
 
-/* For the item at a place, whose key is in no slot. */
+/* Add items[pos] to the hash index. Its key must not be indexed yet. */
 static void slot_put(struct recent *r, size_t place)
 {
 	const struct recent_item *item = &r->items[place];

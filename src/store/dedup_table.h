@@ -1,7 +1,8 @@
-/* Results of the newest commands, found again by a key: what makes a retry take effect once.
+/* Deduplication table: caches the results of recent commands by key, so that a retried command
+ * takes effect only once.
  *
- * First in, first out, with a fixed maximum, so that every node forgets the same results at
- * the same command. The memory grows with use up to that maximum. */
+ * Eviction is FIFO with a fixed maximum size, so every replica evicts the same result at the same
+ * command. Memory grows on demand up to that maximum. */
 #ifndef STORE_DEDUP_TABLE_H
 #define STORE_DEDUP_TABLE_H
 
@@ -15,50 +16,60 @@
 
 enum { RECENT_KEY_MAX = 24, RECENT_RESULT_MAX = RESULT_BYTES_MAX + 16 };
 
+/* The cached result of one command, returned again if the command is retried. */
 struct recent_item {
-	uint8_t key_len;                   /* bytes of key */
-	uint8_t result_len;                /* bytes of result */
-	uint8_t key[RECENT_KEY_MAX];       /* what the retry carries again */
-	uint8_t result[RECENT_RESULT_MAX]; /* what the first one was answered, and more (retry.c) */
+	uint8_t key_len;
+	uint8_t result_len;
+	uint8_t key[RECENT_KEY_MAX];       /* identifies the command and its retries */
+	/* original result, optionally with a prefix (retry.c) */
+	uint8_t result[RECENT_RESULT_MAX];
 };
 
-/* Enough of the key's hash not to look at items of other keys, which are far apart in memory. */
+/* A slot in the hash index of a deduplication table. It caches the key's hash so that probing does
+ * not incur cache misses on unrelated items. */
 struct recent_slot {
-	uint32_t place; /* in items + 1, or 0 */
-	uint32_t hash;  /* low bits of the key's */
+	uint32_t place; /* index in items plus 1; 0 if the slot is empty */
+	uint32_t hash;  /* low 32 bits of the key's hash */
 };
 
+/* A bounded FIFO cache of command results with a hash index, used to deduplicate retried
+ * commands. */
 struct recent {
-	struct recent_item *items; /* ring; owned */
-	struct recent_slot *slots; /* open addressing; owned */
-	size_t cap;                /* of items, a power of two or 0; slots has twice as many */
-	size_t max;                /* items never exceed this */
-	size_t first;              /* place of the oldest item */
-	size_t n;                  /* items */
+	struct recent_item *items; /* ring buffer; owned */
+	struct recent_slot *slots; /* open-addressing hash index; owned */
+	size_t cap;                /* capacity of items, 0 or a power of two; slots has twice as many */
+	size_t max;                /* maximum number of items */
+	size_t first;              /* index of the oldest item */
+	size_t n;                  /* number of items */
 	uint64_t digest;           /* sum of the items' hashes */
-	uint64_t seed;             /* keeps the digests of two tables apart */
+	uint64_t seed;             /* hash seed that distinguishes the digests of different tables */
 };
 
+/* Initialize an empty deduplication table for up to max results, which must be a power of two. seed
+ * is the hash seed. Allocates nothing. */
 void recent_init(struct recent *r, size_t max, uint64_t seed);
+
+/* Free the memory owned by a deduplication table, but not the struct itself. */
 void recent_close(struct recent *r);
 
-/* What is kept for key, or NULL. Valid until the next recent_add(). */
+/* Return the cached result for key, or NULL. The pointer is valid until the next dedup_add(). */
 const struct recent_item *recent_find(const struct recent *r, const uint8_t *key, size_t key_len);
 
-/* The oldest item when the next recent_add() will drop it, else NULL. */
+/* Return the item that the next dedup_add() will evict, or NULL if the table is not full. */
 const struct recent_item *recent_victim(const struct recent *r);
 
-/* Keep a result for a key that is not there yet; drops the oldest when full. */
+/* Cache a copy of result under key, which must not be in the table yet. Evicts the oldest item if
+ * the table is full. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status recent_add(struct recent *r, const uint8_t *key, size_t key_len,
                                const uint8_t *result, size_t result_len);
 
-/* Forget the oldest item; there is one. */
+/* Evict the oldest cached result. The table must not be empty. */
 void recent_drop(struct recent *r);
 
-/* Forget everything, keep the memory. */
+/* Remove all cached results but keep the allocated memory. */
 void recent_clear(struct recent *r);
 
-/* The i-th item, oldest first. */
+/* Return the cached result at position i, where 0 is the oldest. i must be less than t->n. */
 const struct recent_item *recent_at(const struct recent *r, size_t i);
 
 #endif

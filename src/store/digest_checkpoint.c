@@ -5,7 +5,8 @@
 
 #include "store/internal.h"
 
-/* As it was before the command that is being applied, which changed nothing yet. */
+/* Return the store digest as of the previous command. The current command must not have changed
+ * anything yet. */
 static uint64_t digest_before(struct store *s)
 {
 	const uint64_t index = s->index;
@@ -40,7 +41,7 @@ enum status mark_take(struct store *s)
 	return ST_OK;
 }
 
-/* The newest of an index: two marks of one entry have the same. */
+/* Search newest first, because checkpoints in the same log entry share an index. */
 const struct store_mark *store_mark(const struct store *s, uint64_t index)
 {
 	size_t i;

@@ -1,37 +1,39 @@
-/* Comparing members: the digests of all buckets at one index.
+/* Digest checkpoints, used to compare replicas.
  *
- * A mark command makes every member note its digests at that place of the log. Notes are not part
- * of the state: they are what members compare, and go when a state is put in the place of another.
- * Where two members differ, store_bucket_visit() names the objects. */
+ * COMMAND_CHECKPOINT makes every replica record its digests at the same log index. Checkpoints are
+ * not part of the replicated state and are discarded when the store is replaced. If two replicas
+ * differ in a bucket, store_bucket_visit() identifies the objects. */
 #ifndef STORE_DIGEST_CHECKPOINT_H
 #define STORE_DIGEST_CHECKPOINT_H
 
 #include "store/snapshot.h"
 
+/* The digests of a store at one log index, which replicas compare to detect divergence. */
 struct store_mark {
-	uint64_t index;                  /* of the mark command; 0: unused */
-	uint64_t digest;                 /* of the whole state before it, but at its index */
-	uint64_t state_index;            /* of that state: of the command before */
-	uint64_t state_digest;           /* store_digest() as it was then */
-	uint64_t rest;                   /* of what is not in buckets */
-	uint64_t buckets[STORE_BUCKETS]; /* of each bucket */
+	uint64_t index;                  /* log index of the checkpoint command; 0 if unused */
+	uint64_t digest;                 /* store digest before the command, computed with its index */
+	uint64_t state_index;            /* log index of the preceding command */
+	uint64_t state_digest;           /* store_digest() at state_index */
+	uint64_t rest;                   /* digest of the state outside the buckets */
+	uint64_t buckets[STORE_BUCKETS]; /* digest of each bucket */
 };
 
-/* The mark made at index, or NULL: not applied here, or longer ago than MARKS_MAX marks. */
+/* Return the digest checkpoint recorded at a log index, or NULL if this replica did not record one
+ * or it is no longer among the last MARKS_MAX. */
 const struct store_mark *store_mark(const struct store *s, uint64_t index);
-/* The newest one, or NULL. */
+/* Return the store's most recent digest checkpoint, or NULL if there is none. */
 const struct store_mark *store_mark_last(const struct store *s);
 
-/* One object of a bucket. */
+/* The maintained and recomputed digests of one object, as reported by store_bucket_visit(). */
 struct object_digests {
 	struct session_id id;
 	unsigned kind;      /* enum object_kind */
-	uint64_t digest;    /* as kept by its changes */
-	uint64_t recounted; /* from its content: differs when memory changed by itself */
-	size_t bytes;       /* of it, as counted: what looking at it costs */
+	uint64_t digest;    /* maintained incrementally on each change */
+	uint64_t recounted; /* computed from the content; differs if memory is corrupt */
+	size_t bytes;       /* accounted size, used to estimate the cost of hashing */
 };
 typedef void (*store_object_cb)(void *arg, const struct object_digests *object);
-/* Visit a bucket's objects in order of their ids. */
+/* Recompute the digest of each object in a bucket and pass it to cb, in ID order. */
 void store_bucket_visit(const struct store *s, unsigned bucket, store_object_cb cb, void *arg);
 
 #endif

@@ -1,6 +1,6 @@
-/* Encoded bytes in which large texts are not copied yet: each leaves a gap, and is held. So the
- * state at one moment is written down in little time, however large it is, and becomes a run of
- * bytes later, a little at a time. */
+/* An encoding buffer that references blobs instead of copying them. This lets a snapshot capture
+ * the store quickly, however large its values are, and produce the contiguous bytes incrementally
+ * later. */
 #ifndef STORE_DRAFT_H
 #define STORE_DRAFT_H
 
@@ -9,42 +9,57 @@
 
 #include "base/buf.h"
 
+/* A range of a blob that is spliced into the output of a gather buffer when it is read. */
 struct gap {
-	size_t at;            /* in text: it is filled in front of this byte */
-	const uint8_t *large; /* held */
-	const uint8_t *from;  /* in it */
-	size_t len;           /* from there */
+	size_t at;            /* insertion offset in the inline bytes */
+	const uint8_t *large; /* holds a reference */
+	const uint8_t *from;  /* start of the range within blob */
+	size_t len;           /* length of the range */
 };
 
+/* A buffer of encoded snapshot data, made of inline bytes and references to blobs. Blob contents
+ * are not copied until gather_buf_read(). */
 struct draft {
-	struct buf text;  /* everything else; tells of failures */
-	struct gap *gaps; /* in order; owned */
-	size_t n;         /* of them */
-	size_t cap;       /* allocated */
-	size_t gap_bytes; /* that fill them */
+	struct buf text;  /* inline bytes; also records errors */
+	struct gap *gaps; /* blob ranges in output order; owned */
+	size_t n;         /* number of slices */
+	size_t cap;       /* capacity of slices */
+	size_t gap_bytes; /* total length of the slices */
 };
 
+/* Initialize an empty gather buffer. Release it with gather_buf_close(). */
 void draft_init(struct draft *d);
-void draft_close(struct draft *d); /* works on a zeroed one */
-void draft_reset(struct draft *d); /* keeps the memory */
 
-/* Bytes that it becomes. */
+/* Release a gather buffer's blob references and memory. Safe on a zeroed struct. */
+void draft_close(struct draft *d);
+
+/* Empty a gather buffer and release its blob references, but keep its memory for reuse. */
+void draft_reset(struct draft *d);
+
+/* Return the total length of a gather buffer in bytes, including the referenced blob ranges. */
 size_t draft_len(const struct draft *d);
 
-/* Append a text of the state, a large one behind its sum (8); bytes of a large one; another draft.
- */
+/* Append a stored value to d. A small value is copied; a blob is appended by reference, preceded by
+ * its 8-byte hash. Errors are reported by buf_status(&d->buf). */
 void draft_text(struct draft *d, const uint8_t *text, size_t len);
+
+/* Append the len bytes at src, which must lie within blob, by acquiring a reference instead of
+ * copying. Errors are reported by buf_status(&d->buf). */
 void draft_large(struct draft *d, const uint8_t *large, const uint8_t *from, size_t len);
+
+/* Append the content of src to d, copying its inline bytes and sharing its blobs. Errors are
+ * reported by buf_status(&d->buf). */
 void draft_append(struct draft *d, const struct draft *from);
 
-/* How far it has become bytes; zeroed: at the start. */
+/* Read position for gather_buf_read(). Zero it to start at the beginning. */
 struct draft_place {
-	size_t done; /* bytes */
-	size_t text; /* of text */
-	size_t gap;  /* which one is next, */
-	size_t in;   /* ... and how much of it is filled */
+	size_t done; /* total bytes read */
+	size_t text; /* inline bytes read */
+	size_t gap;  /* index of the current or next blob slice */
+	size_t in;   /* bytes read from that slice */
 };
-/* The next bytes of it, max at most. Returns how many; 0: that was all. */
+/* Copy up to max bytes from a gather buffer to dst and advance pos. Returns the number of bytes
+ * copied, or 0 at the end. */
 size_t draft_read(const struct draft *d, struct draft_place *place, uint8_t *to, size_t max);
 
 #endif

@@ -9,8 +9,8 @@ static struct sub_bucket *sub_bucket_at(const struct store *s, unsigned at)
 	return &s->buckets[at / SUB_BUCKETS].sub_buckets[at % SUB_BUCKETS];
 }
 
-/* Look through a sub-bucket from scan->place on. Returns how many were found; when it was looked
- * through from its start to its end, its time is set anew. */
+/* Scan a sub-bucket from scan->pos and return the number of expired objects found. A scan from
+ * start to end also updates its expiry bound. */
 static size_t sub_bucket_expired(struct sub_bucket *sub_bucket, struct expiry_scan *scan,
                                  int64_t now_ms, struct expiry *list, size_t max)
 {

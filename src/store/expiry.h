@@ -1,9 +1,9 @@
-/* Finding what is to expire. Only the leader asks; what it finds it proposes, and the command
- * decides. Nothing here is part of the state.
+/* Scanning for expired objects. Only the leader scans. It proposes the candidates in an expire
+ * command, which makes the final decision when applied. The scan state is not replicated.
  *
- * Every sub-bucket knows a time before which nothing on it expires. A scan goes round over the
- * sub-buckets and looks into those whose time has come, so that it costs next to nothing while
- * nothing is due; its answers may repeat until the command was applied. */
+ * Each sub-bucket keeps a lower bound on its next expiry. The scan cycles through the sub-buckets
+ * and inspects only those that are due, so it costs almost nothing while nothing expires. It may
+ * return an object repeatedly until the command is applied. */
 #ifndef STORE_EXPIRY_H
 #define STORE_EXPIRY_H
 
@@ -11,18 +11,21 @@
 #include "store/objects.h"
 #include "store/store.h"
 
-/* Where a scan is; zeroed: at the start. Stays usable whatever happens to the store. */
+/* Position of an incremental scan for expired objects. Zero it to start at the beginning. It
+ * remains valid across any change to the store. */
 struct expiry_scan {
-	unsigned sub_bucket; /* next one to look at */
-	uint32_t place;      /* where on it, when the last answer was full */
+	unsigned sub_bucket; /* next sub-bucket to scan */
+	uint32_t place;      /* item to resume at, if the last scan filled its list */
 };
 
-/* Append to list what expires at now_ms or before: at most max, after looking at about `steps`
- * objects and sub-buckets. Returns how many. Improves the sub-buckets' times, hence not const. */
+/* Continue the scan and fill list with up to max objects that expire at or before now_ms on the log
+ * clock. Stops after inspecting about `steps` objects and sub-buckets. Returns the number found. s
+ * is not const because the cached expiry bounds are updated. */
 size_t store_expired(struct store *s, struct expiry_scan *scan, int64_t now_ms, size_t steps,
                      struct expiry *list, size_t max);
 
-/* Nothing expires before; INT64_MAX: nothing does. May be too early, never too late. */
+/* Return a lower bound on the time at which the next object expires, in milliseconds on the log
+ * clock, or INT64_MAX if nothing expires. */
 int64_t store_next_expiry(const struct store *s);
 
 #endif

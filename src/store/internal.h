@@ -1,4 +1,5 @@
-/* The inside of a store: what its files share. Rooms outside include store.h and snapshot.h. */
+/* Private declarations shared by the store's source files. Other modules use store.h and
+ * snapshot.h. */
 #ifndef STORE_INTERNAL_H
 #define STORE_INTERNAL_H
 
@@ -13,7 +14,7 @@
 #include "store/snapshot.h"
 #include "store/store.h"
 
-/* Seeds of the digests: what one hash covers is never mistaken for another. */
+/* Hash seeds that provide domain separation between the components of the store digest. */
 enum {
 	SEED_SESSION = 1,
 	SEED_ENTRY = 2,
@@ -26,102 +27,129 @@ enum {
 	SEED_REST = 65
 };
 
-/* Which commands of one node have left the table of results: older ones cannot be told from
- * new ones any more and are refused. */
+/* Deduplication low-water mark for one origin, the node process that submitted a command. Once a
+ * result is evicted, a retry cannot be distinguished from a new command, so uncached commands at or
+ * below seq are rejected as stale. */
 struct origin_floor {
-	uint64_t id;   /* the origin */
-	uint64_t seq;  /* highest command of it that was forgotten */
-	uint64_t used; /* log index of its last command, to find the longest silent one */
+	uint64_t id;   /* origin ID */
+	uint64_t seq;  /* highest sequence number whose result was evicted */
+	uint64_t used; /* log index of the origin's last command, for LRU eviction */
 };
 
+/* The replicated state machine: objects indexed by ID, metadata such as limits and deduplication
+ * tables, and node-local bookkeeping. */
 struct store {
-	struct bucket *buckets;                   /* STORE_BUCKETS; owned */
+	struct bucket *buckets;                   /* array of STORE_BUCKETS; owned */
 	struct recent pairs;                      /* results by origin and sequence number */
-	struct recent named;                      /* results by request id: retry.c */
-	struct origin_floor origins[ORIGINS_MAX]; /* in order of their first command */
-	uint64_t origins_digest;                  /* sum over origins */
-	size_t n_origins;                         /* in use */
-	uint64_t digest;                          /* sum over the buckets' digests */
-	uint64_t index;                           /* last applied command */
-	uint64_t before;                          /* index when the last one came; not replicated */
-	uint64_t nth;                     /* its place in the log entry, which other commands
-	                                     may share; entries are applied whole */
-	int64_t time_ms;                  /* the log's own time, as the commands carried it */
-	int64_t wall_ms;                  /* the leader's wall clock then */
-	uint64_t rest_changed;            /* index of the last change outside buckets */
-	uint32_t version;                 /* what the members agreed to understand */
-	uint32_t newest;                  /* what this node takes; a setting, not replicated */
-	uint32_t met;                     /* a newer one that it met; 0: none; not replicated */
-	size_t n[OBJECT_KINDS];           /* objects of each kind */
-	size_t kind_bytes[OBJECT_KINDS];  /* bytes of each kind */
-	size_t bytes;                     /* of all */
-	struct principals principals;     /* how many sessions each has */
-	struct store_limits limits;       /* none is 0 */
-	uint64_t answered[RESULT_COUNT];  /* commands that ended so, by this node's count since it
-	                                     started; not replicated */
-	struct store_mark *marks;         /* MARKS_MAX of them or NULL; not replicated */
-	size_t next_mark;                 /* where the next one goes */
-	struct watches *watches;          /* told what changes; borrowed, NULL: nobody */
-	struct image *images[IMAGES_MAX]; /* being taken; borrowed */
-	unsigned n_images;                /* in use, from the first on */
+	struct recent named;                      /* results by request ID; see retry.c */
+	struct origin_floor origins[ORIGINS_MAX]; /* ordered by first command */
+	uint64_t origins_digest;                  /* sum of the origins' hashes */
+	size_t n_origins;                         /* number of origins in use */
+	uint64_t digest;                          /* sum of the buckets' digests */
+	uint64_t index;                           /* log index of the last applied command */
+	uint64_t before;                          /* index before the last command; not replicated */
+	/* position of the last command in its log entry; entries are applied atomically */
+	uint64_t nth;
+	int64_t time_ms;                  /* log clock, taken from the commands */
+	int64_t wall_ms;                  /* leader's wall clock at that time */
+	uint64_t rest_changed;            /* log index of the last change outside the buckets */
+	uint32_t version;                 /* state version that the members agreed on */
+	uint32_t newest;                  /* highest version this node accepts; local setting */
+	uint32_t met;                     /* newer version encountered, or 0; not replicated */
+	size_t n[OBJECT_KINDS];           /* number of objects of each kind */
+	size_t kind_bytes[OBJECT_KINDS];  /* bytes used by each kind */
+	size_t bytes;                     /* bytes used by all objects */
+	struct principals principals;     /* session count per principal */
+	struct store_limits limits;       /* all fields are nonzero */
+	/* commands per result since this node started; not replicated */
+	uint64_t answered[RESULT_COUNT];
+	struct store_mark *marks;         /* ring of MARKS_MAX, or NULL; not replicated */
+	size_t next_mark;                 /* next slot to use in checkpoints */
+	struct watches *watches;          /* notified of changes; borrowed, may be NULL */
+	struct image *images[IMAGES_MAX]; /* snapshots in progress; borrowed */
+	unsigned n_images;                /* number of snapshots in progress */
 };
 
-/* What an origin's record adds to the digest. */
+/* Return the contribution of an origin's deduplication record to the store digest. */
 uint64_t origin_hash(const struct origin_floor *o);
 
-/* Digest of everything that is not in buckets, the index excepted. */
+/* Return the digest of the store's metadata: all replicated state outside the buckets, except the
+ * log index. */
 uint64_t store_rest_digest(const struct store *s);
 
-/* Whether a state can have them. */
+/* Return whether every store limit in l is within its permitted range. */
 bool limits_possible(const struct store_limits *l);
 
-/* How to handle an object or a part. */
+/* Return the operations table for a kind of store object, or NULL if the kind is unknown. */
 const struct object_ops *object_ops_of(unsigned kind);
+
+/* Return the operations table for a kind of session part, such as event streams, or NULL if the
+ * kind is unknown. */
 const struct part_ops *part_ops_of(unsigned kind);
 
-/* What an object adds to the digest of its bucket; recount: from its content. */
+/* Return an object's contribution to its bucket's digest, using the incrementally maintained
+ * hashes. */
 uint64_t object_digest(const struct object *o);
+
+/* Recompute an object's digest from its content. The result differs from object_digest() only if
+ * memory is corrupt. */
 uint64_t object_recount(const struct object *o);
 
-/* The object with this id, whatever its kind, or NULL; the session, or NULL. */
+/* Return the object of any kind with the given ID, or NULL if there is none. */
 struct object *store_object(const struct store *s, const struct session_id *id);
+
+/* Return the session with the given ID, or NULL if the ID is unknown or is not a session. */
 struct session *store_find(const struct store *s, const struct session_id *id);
 
-/* Around every change of an object in the store: images get its bucket as it was, digests,
- * counts and bytes follow. */
+/* Prepare to modify object o, letting snapshots in progress preserve its old content. Call
+ * store_end_change() after the modification to keep digests and usage counters correct. */
 void store_change(struct store *s, struct object *o);
+
+/* Finish a modification started with store_begin_change(), updating the store's digests and usage
+ * counters for o. */
 void store_changed(struct store *s, struct object *o);
 
-/* Put an object in (its id must be free), or take it out and free it. */
+/* Insert object o, whose ID must not be in use. Returns ST_OK and takes ownership, or ST_NOMEM. */
 CHECKED enum status store_add(struct store *s, struct object *o);
+
+/* Remove object o from the store and free it. */
 void store_drop(struct store *s, struct object *o);
 
-/* Before every change of what is not in buckets. */
+/* Call before changing the store's metadata (any replicated state outside the buckets), so that
+ * snapshots in progress can preserve it. */
 void store_change_rest(struct store *s);
 
-/* s becomes what fresh is; fresh is released. Images of the old state are told. */
+/* Replace the content of s with that of fresh, and free fresh. Snapshots in progress of the old
+ * content fail with ST_CLOSED. */
 void store_become(struct store *s, struct store *fresh);
 
-/* A number that no command before this one was given: a new epoch. Log index and place in the
- * entry, so that the epoch of an owner is above all that were there before, also above those of
- * an earlier life of the same id. */
+/* Return a new ownership epoch, derived from the current command's log index and its position in
+ * the entry. It exceeds the epochs of all earlier commands, including those for a deleted session
+ * with the same ID. */
 uint64_t store_fence(const struct store *s);
 
-/* Note the digests at the present index (digest_checkpoint.c). ST_NOMEM. */
+/* Record a digest checkpoint at the current log index, replacing the oldest if MARKS_MAX exist.
+ * Returns ST_OK or ST_NOMEM. */
 CHECKED enum status mark_take(struct store *s);
 
+/* Free an object of any kind. Does not remove it from a store. */
 void object_free(struct object *o);
 
-/* An object is about to change or to go (o), or to come (NULL); or what is not in buckets is about
- * to change: images that have not got it yet keep it as it is. */
+/* Copy-on-write hook, called before object o is changed or deleted, or with o NULL before object id
+ * is created. Snapshots in progress that have not encoded it yet preserve its current state. */
 void image_keep(struct store *s, const struct session_id *id, const struct object *o);
+
+/* Copy-on-write hook, called before the store's metadata changes. Snapshots in progress that have
+ * not encoded the metadata yet preserve it. */
 void image_keep_rest(struct store *s);
-/* The state of these images is gone. */
+/* Fail all in-progress snapshots of s with ST_CLOSED, because its content is being discarded. */
 void image_spoil_all(struct store *s);
 
-/* Keys of a command in the pairs table, and in that of named ones (retry.c), where a time and a
- * hash stand before each result. */
+/* Key sizes of the two deduplication tables (by origin and by request ID), and the size of the
+ * timestamp and hash that precede each result in the latter (retry.c). */
 enum { PAIR_BYTES = 16, NAME_KEY_BYTES = 1 + 16, NAMED_PREFIX = 8 + 8 };
+
+/* Build a command's deduplication key: its origin ID and sequence number, both big-endian. */
 void pair_key(const struct origin *origin, uint8_t ret[PAIR_BYTES]);
 
 #endif

@@ -1,4 +1,4 @@
-/* The tables of what there is: one line for each kind of object and of part. */
+/* Dispatch tables that map each object kind and session part kind to its operations. */
 #include <assert.h>
 #include <string.h>
 
@@ -26,7 +26,8 @@ const struct part_ops *part_ops_of(unsigned kind)
 	return kind < PART_KINDS ? parts[kind] : NULL;
 }
 
-/* A session's digest has its id in it, as it always had. */
+/* Mix an object's ID and kind into its content digest. A session's digest already includes its ID
+ * and is returned unchanged. */
 static uint64_t object_mix(const struct object *o, uint64_t digest)
 {
 	uint64_t fields[4];

@@ -1,4 +1,5 @@
-/* Putting a state together from an image's chunks, beside the present one. */
+/* Snapshot loading. Builds a separate store from the chunks of a snapshot and replaces the live
+ * store only when the result has been verified. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,13 +9,13 @@
 #include "store/chunk.h"
 
 struct image_loader {
-	struct manifest manifest; /* what it is to become */
-	struct store *store;      /* what is there so far; owned */
-	bool there[IMAGE_CHUNKS]; /* chunks that are in it */
-	unsigned missing;         /* chunks that are not */
-	size_t summed;            /* bytes of the present one whose checksum is counted */
-	XXH3_state_t *sum;        /* ... that; owned */
-	struct reading reading;   /* ... its large texts */
+	struct manifest manifest; /* describes the snapshot being loaded */
+	struct store *store;      /* store under construction; owned */
+	bool there[IMAGE_CHUNKS]; /* true for chunks that are loaded or empty */
+	unsigned missing;         /* number of chunks still to load */
+	size_t summed;            /* bytes of the current chunk checksummed so far */
+	XXH3_state_t *sum;        /* running checksum of the current chunk; owned */
+	struct reading reading;   /* deferred blob copies of the current chunk */
 };
 
 enum status image_load(const struct manifest *m, uint32_t newest, struct image_loader **ret)
@@ -63,7 +64,8 @@ static uint64_t chunk_digest(const struct store *s, unsigned chunk)
 	return chunk == 0 ? store_rest_digest(s) : s->buckets[chunk - 1].digest;
 }
 
-/* True when all of its checksum is counted. */
+/* Checksum up to SNAPSHOT_CHECKSUM_BYTES more of the chunk. Returns true once the whole chunk is
+ * covered. */
 static bool count_sum(struct image_loader *l, const uint8_t *bytes, size_t len)
 {
 	const size_t left = len - l->summed;
@@ -76,7 +78,7 @@ static bool count_sum(struct image_loader *l, const uint8_t *bytes, size_t len)
 	return l->summed == len;
 }
 
-/* All but the bytes of large texts. */
+/* Verify a chunk's checksum, decode it and verify its digest. Blob contents are copied later. */
 static enum status read_chunk(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
                               size_t len, struct fault *fault)
 {

@@ -1,4 +1,4 @@
-/* Manifests as bytes. Layout: doc/protocol/session-state.md. */
+/* Encoding and decoding of snapshot manifests. See doc/protocol/session-state.md for the format. */
 #include <string.h>
 
 #include <xxhash.h>
@@ -10,10 +10,11 @@ enum {
 	MANIFEST_MAGIC = 0x454D414E, /* "EMAN" */
 	MANIFEST_VERSION = 1,
 	MANIFEST_HEAD = 4 + 2,             /* magic, version */
-	MANIFEST_FRAME = MANIFEST_HEAD + 8 /* ... checksum */
+	MANIFEST_FRAME = MANIFEST_HEAD + 8 /* header plus trailing checksum */
 };
 
-/* Encoded, nothing is longer than twice what is counted: overheads are counted too. */
+/* Upper bound on the size of a chunk. Because accounted sizes include per-item overheads, no
+ * encoding exceeds twice the accounted size. */
 #define CHUNK_LEN_MAX (2 * (uint64_t)STORE_BYTES_MAX)
 
 void manifest_encode(const struct manifest *m, struct buf *b)
@@ -51,7 +52,8 @@ static enum status manifest_fault(struct fault *fault, enum status st, size_t at
 	return st;
 }
 
-/* Chunks come in the order of their numbers, those of empty buckets not at all. */
+/* Decode one chunk descriptor. Descriptors are in ascending order and omit empty buckets; *next is
+ * the lowest chunk number allowed. */
 static enum status get_chunk(struct cursor *c, struct manifest *m, unsigned *next)
 {
 	struct chunk_info *ret;

@@ -11,7 +11,7 @@
 /* Return the streams of a session, or NULL if it has none or does not exist. */
 const struct streams *store_streams(const struct store *s, const struct session_id *id);
 
-/* Something has this id, and ends some time if nobody uses it. */
+/* Return true if an object with this ID exists and will expire when left idle. */
 bool store_is_mortal(const struct store *s, const struct session_id *id);
 
 #endif

@@ -23,55 +23,63 @@
 #include "store/reading.h"
 #include "store/store.h"
 
-/* Parts of a session. Values are part of the formats: never renumber. */
+/* Kinds of optional session data. The values are stored in snapshots; never renumber them. */
 enum part_kind { PART_STREAMS, PART_SEQUENCE, PART_KINDS };
 
+/* Operations on one kind of session part (optional per-session data, such as event streams). */
 struct part_ops {
-	/* Counted against the session's limit and the store's limit: payload plus a fixed overhead
-	 * for each item, never what malloc() happens to need. */
+	/* Return the size charged to the session and store quotas: the data plus a fixed overhead
+	 * per item, independent of the allocator. */
 	size_t (*bytes)(const void *part);
-	uint64_t (*digest)(const void *part);  /* kept by each change; 0 when it is empty */
-	uint64_t (*recount)(const void *part); /* the same from the content */
+	uint64_t (*digest)(const void *part);  /* cached digest; 0 if the part is empty */
+	uint64_t (*recount)(const void *part); /* rehash the content */
 	void (*encode)(const void *part, struct draft *d);
-	/* Reads all of c, or fails: ST_MALFORMED for what no sequence of commands can make
-	 * (limits included), ST_NOMEM. */
+	/* Decode a part, consuming all of c. Returns ST_NOMEM, or ST_MALFORMED for content that no
+	 * sequence of commands could produce, including content that exceeds a limit. */
 	enum status (*decode)(struct cursor *c, struct reading *r, void **ret);
-	void (*free)(void *part); /* NULL is fine */
+	void (*free)(void *part); /* accepts NULL */
 };
 
-extern const struct part_ops streams_ops;  /* stream.c: all streams of a session */
-extern const struct part_ops sequence_ops; /* sequence.c: its numbered commands */
+extern const struct part_ops streams_ops;  /* event streams (stream.c) */
+extern const struct part_ops sequence_ops; /* deduplication window (sequence.c) */
 
-/* Objects. Values are part of the formats: never renumber. */
+/* Kinds of top-level store objects. The values are stored in snapshots; never renumber them. */
 enum object_kind { OBJECT_SESSION, OBJECT_UPLOAD, OBJECT_KINDS };
 
+/* Common header of every top-level store object. It must be the first member of the object's
+ * struct. */
 struct object {
-	struct session_id id; /* its place in the store */
+	struct session_id id; /* lookup key in the store */
 	uint8_t kind;         /* enum object_kind */
 };
 
-/* What an expiry was decided on; another value later means that somebody used it meanwhile. */
+/* The state of an object when it was selected for expiry. If it differs when the expire command is
+ * applied, the object was used in the meantime. */
 struct object_seen {
-	int64_t active_ms; /* last use */
+	int64_t active_ms; /* time of last use, on the log clock */
 	uint64_t revision; /* log index of the last change */
 };
 
+/* Operations on one kind of top-level store object. */
 struct object_ops {
-	size_t (*bytes)(const struct object *o);     /* counted against the store's limit */
-	uint64_t (*digest)(const struct object *o);  /* of all its content, without the id */
-	uint64_t (*recount)(const struct object *o); /* the same, kept hashes computed anew */
-	/* When it expires, in the log's time; INT64_MAX: never. */
+	size_t (*bytes)(const struct object *o);     /* size charged to the store quota */
+	/* cached content digest; need not cover the ID */
+	uint64_t (*digest)(const struct object *o);
+	uint64_t (*recount)(const struct object *o); /* rehash, ignoring cached hashes */
+	/* Return the expiry time on the log clock, or INT64_MAX if the object never expires. */
 	int64_t (*due_ms)(const struct object *o);
 	struct object_seen (*seen)(const struct object *o);
-	/* Where its struct sequence is, owned by it, or NULL. make: have room for one; NULL: no
-	 * memory. */
+	/* Return the address of the object's pointer to the struct sequence_window that it owns, or
+	 * NULL if there is no such slot. If the second argument is true, the slot is allocated on
+	 * demand and NULL means out of memory. */
 	void **(*sequence)(struct object *o, bool make);
-	/* Its body: the kind, the length and the id are written and read by the store. */
+	/* Encode the object's body. The store encodes the kind, length and ID. */
 	void (*encode)(const struct object *o, struct draft *d);
-	/* As a part's. */
+	/* Decode an object's body, consuming all of c. Returns ST_MALFORMED for invalid content, or
+	 * ST_NOMEM. */
 	enum status (*decode)(const struct session_id *id, struct cursor *c, struct reading *r,
 	                      struct object **ret);
-	void (*free)(struct object *o); /* NULL is fine */
+	void (*free)(struct object *o); /* accepts NULL */
 };
 
 extern const struct object_ops session_ops; /* session.c */

@@ -9,7 +9,7 @@
 
 #include "store/session.h"
 
-enum { BUCKET_FIRST = 4 /* places in a bucket that gets its first principal */ };
+enum { BUCKET_FIRST = 4 };
 
 static bool is_counted(const struct object *o)
 {
@@ -24,7 +24,7 @@ static uint64_t hash_of(const struct object *o)
 	return XXH64(attrs.principal, attrs.principal_len, 0);
 }
 
-/* First place whose hash is not below this one; *ret_found: it is this one. */
+/* Return the index of the first item whose hash is >= hash. *ret_found reports an exact match. */
 static uint32_t place_of(const struct principal_bucket *b, uint64_t hash, bool *ret_found)
 {
 	uint32_t low = 0;

@@ -1,8 +1,8 @@
-/* How many sessions each principal has, for the limit of one. Follows from the sessions: no part of
- * the digest or of images.
+/* Session counts by principal, used to enforce the per-principal session limit. The counts are
+ * derived from the sessions and are not included in digests or snapshots.
  *
- * A hash table by the principals' names, each bucket a sorted array: 16 bytes for a principal, and
- * with a million of them no array is so long that growing it holds up a command. */
+ * The hash table's buckets are sorted arrays with 16 bytes per principal. Even with a million
+ * principals, the arrays are short enough that growing one does not delay a command. */
 #ifndef STORE_PRINCIPALS_H
 #define STORE_PRINCIPALS_H
 
@@ -15,30 +15,36 @@ struct object;
 
 enum { PRINCIPAL_BUCKETS = 256 };
 
+/* The number of sessions that belong to one principal. */
 struct principal_count {
-	uint64_t hash;     /* of its name, which it is known by */
-	uint32_t sessions; /* that it has; never 0 */
+	uint64_t hash;     /* hash of the principal's name; the lookup key */
+	uint32_t sessions; /* never 0 */
 };
 
+/* One bucket of the hash table of per-principal session counts. */
 struct principal_bucket {
-	struct principal_count *items; /* in order of the hashes; owned */
-	uint32_t n;                    /* items */
-	uint32_t cap;                  /* allocated */
+	struct principal_count *items; /* sorted by hash; owned */
+	uint32_t n;                    /* items in use */
+	uint32_t cap;                  /* items allocated */
 };
 
+/* Hash table of session counts by principal. A zeroed struct is an empty table. */
 struct principals {
-	struct principal_bucket buckets[PRINCIPAL_BUCKETS]; /* by the last bits of the hash */
+	/* indexed by the low bits of the hash */
+	struct principal_bucket buckets[PRINCIPAL_BUCKETS];
 };
 
-/* An object comes, or goes: only sessions that belong to somebody are counted. ST_NOMEM: as
- * before. */
+/* Increment the session count of o's principal. Does nothing unless o is a session with a
+ * principal. On ST_NOMEM, the table is unchanged. */
 CHECKED enum status principals_add(struct principals *p, const struct object *o);
+
+/* Decrement the session count of o's principal, undoing principals_add(). */
 void principals_remove(struct principals *p, const struct object *o);
 
-/* Sessions of the principal with this name; of nobody (""): 0. */
+/* Return the number of sessions that belong to the named principal, or 0 if the name is empty. */
 uint32_t principals_sessions(const struct principals *p, const uint8_t *name, size_t len);
 
-/* Works on a zeroed one. */
+/* Free the table's memory and leave it empty. Safe on a zeroed struct. */
 void principals_close(struct principals *p);
 
 #endif

@@ -1,4 +1,4 @@
-/* Reading the state as it was applied. */
+/* Read-only queries on the applied state of the store. */
 #include <assert.h>
 
 #include "store/internal.h"
@@ -133,7 +133,7 @@ static size_t sub_bucket_page(const struct sub_bucket *sub_bucket, uint32_t at, 
 
 static size_t page(const struct store *s, const struct session_id *after, struct visit *v)
 {
-	unsigned at = 0; /* sub-bucket, counted over all buckets */
+	unsigned at = 0; /* sub-bucket index across all buckets */
 	uint32_t place = 0;
 	size_t n = 0;
 	bool found;

@@ -1,39 +1,46 @@
-/* Reading a chunk of an image. Its large texts are made at once, but get their bytes later, a
- * little at a time: until then the chunk's bytes must stay, and nobody may look at the texts. */
+/* Context for decoding a snapshot chunk. Blobs are allocated during decoding, but their contents
+ * are copied afterward in bounded steps. Until copying completes, the chunk's buffer must remain
+ * valid and the blobs must not be read. */
 #ifndef STORE_READING_H
 #define STORE_READING_H
 
 #include "base/cursor.h"
 
-/* A part of a text whose bytes are to come. */
+/* A deferred copy of one blob part from a snapshot chunk. */
 struct reading_part {
-	uint8_t *large; /* held */
+	uint8_t *large; /* destination; holds a reference */
 	size_t part;
 	const uint8_t *from;
 };
 
+/* State for decoding one snapshot chunk, including the queue of blob parts still to be copied from
+ * it. */
 struct reading {
-	uint64_t index;             /* of the image: no revision in it may be newer */
+	uint64_t index;             /* log index of the snapshot; no decoded revision may exceed it */
 	struct reading_part *parts; /* owned */
-	size_t n;                   /* of them */
-	size_t cap;                 /* allocated */
-	size_t done;                /* have their bytes */
+	size_t n;                   /* copies queued */
+	size_t cap;                 /* copies allocated */
+	size_t done;                /* copies completed */
 };
 
-/* Forget what is to come. Works on a zeroed one. */
+/* Discard the queued copies and release their blob references. Safe on a zeroed struct. */
 void reading_close(struct reading *r);
 
-/* These are the bytes of a part. ST_NOMEM. */
+/* Queue a copy from src into the given part of a blob, and take a reference to the blob. src must
+ * remain valid until chunk_reader_step() completes. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status reading_add(struct reading *r, uint8_t *large, size_t part,
                                 const uint8_t *from);
 
-/* Read a text of len bytes, max at most: ready for text_keep(), and then to be dropped.
- * ST_MALFORMED, ST_NOMEM. */
+/* Read a value of len bytes from c. For a small value, *ret points into the chunk; for a large one,
+ * it is a new blob that chunk_reader_step() fills later. The caller may store it with text_keep(),
+ * and must release it with text_drop().
+ *
+ * Returns ST_MALFORMED if len exceeds max or the input is truncated, or ST_NOMEM. */
 CHECKED enum status reading_text(struct reading *r, struct cursor *c, size_t len, size_t max,
                                  const uint8_t **ret);
 
-/* Copy about so many bytes. ST_BUSY: there is more; ST_MALFORMED: a text has not the sum that was
- * said of it. */
+/* Copy about budget bytes of queued blob data. Returns ST_BUSY if more remains, ST_OK when
+ * finished, or ST_MALFORMED if a blob does not match its recorded checksum. */
 CHECKED enum status reading_step(struct reading *r, size_t bytes);
 
 #endif

@@ -1,4 +1,5 @@
-/* Results as bytes. What follows the detail belongs to later releases and is skipped. */
+/* Encoding and decoding of command results. Bytes after the detail field are reserved for later
+ * releases and ignored. */
 #include <string.h>
 
 #include "base/cursor.h"

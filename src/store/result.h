@@ -1,15 +1,15 @@
-/* Results as bytes: the reading side is in store.h. */
+/* Encoding of command results. The decoder, store_result_decode(), is declared in store.h. */
 #ifndef STORE_RESULT_H
 #define STORE_RESULT_H
 
 #include "store/store.h"
 
 enum {
-	RESULT_BYTES = 33,                  /* version 1: result, revision, epoch, session id */
-	RESULT_BYTES_MAX = RESULT_BYTES + 8 /* and the detail, if there is one */
+	RESULT_BYTES = 33,                  /* version 1: result code, revision, epoch, session ID */
+	RESULT_BYTES_MAX = RESULT_BYTES + 8 /* including the optional detail field */
 };
 
-/* Returns how many bytes it took. */
+/* Encode a command's reply into ret and return its length in bytes. A detail of 0 is omitted. */
 size_t result_encode(const struct store_answer *answer, uint8_t ret[RESULT_BYTES_MAX]);
 
 #endif

@@ -10,7 +10,8 @@
 #include "store/result.h"
 #include "store/sequence.h"
 
-/* What is kept of a named command: time, body, result. */
+/* Layout of a value in the request ID table: u64 timestamp, u64 command fingerprint, encoded
+ * result. */
 enum { AT_BODY = 8, AT_RESULT = NAMED_PREFIX };
 
 static bool is_create(const struct command *cmd)
@@ -18,28 +19,29 @@ static bool is_create(const struct command *cmd)
 	return cmd->type == COMMAND_CREATE;
 }
 
-/* There is no object any more that could remember its sequence. */
+/* A delete removes the session's sequence window, so its result must go in the store-wide table. */
 static bool is_delete(const struct command *cmd)
 {
 	return cmd->type == COMMAND_DELETE;
 }
 
-/* Hash of what it asks for: another request under the same name is told so. Of a create only for
- * whom: each node that it is sent to makes another id, and another owner. */
+/* Hash a command's content, to detect reuse of an identifier for a different command. For a create,
+ * only the principal is hashed, because each node that receives the request generates a different
+ * session ID and owner. */
 static uint64_t body_of(const struct command *cmd)
 {
 	const uint64_t type = (uint64_t)cmd->type;
 
 	if (cmd->type == COMMAND_CREATE)
 		return XXH64(cmd->attrs.principal, cmd->attrs.principal_len, type);
-	/* Each attempt has an upload of its own: what counts is the text. */
+	/* Each attempt uses a new upload, so hash the value's checksum and not the upload ID. */
 	return XXH64(cmd->body.at, cmd->body.left, type ^ cmd->head.upload_sum);
 }
 
-/* --- By name, in the store ------------------------------------------------------------- */
+/* --- Deduplication by request ID (store-wide) ------------------------------------------------ */
 
-/* A create is known by its request id, which nobody else can guess; everything else by the object
- * and its own name there. */
+/* Build the deduplication key. A create is keyed by its unguessable request ID. Other commands are
+ * keyed by a hash of the object ID, request ID and sequence number. */
 static void name_key(const struct command *cmd, uint8_t ret[NAME_KEY_BYTES])
 {
 	const struct command_head *h = &cmd->head;
@@ -114,7 +116,7 @@ static enum status name_keep(struct store *s, const struct command *cmd,
 	                  AT_RESULT + result_encode(answer, value + AT_RESULT));
 }
 
-/* --- By number, in its object ----------------------------------------------------------- */
+/* --- Deduplication by sequence number (per object) ------------------------------------------- */
 
 static bool number_known(struct object *o, const struct command *cmd, struct store_answer *answer)
 {
@@ -154,9 +156,10 @@ static enum status number_keep(struct store *s, struct object *o, const struct c
 	return st;
 }
 
-/* --------------------------------------------------------------------------------------- */
+/* --- Public interface ------------------------------------------------------------------------ */
 
-/* Parts of an upload know themselves again. */
+/* Return true if cmd is subject to deduplication. Upload commands are exempt because they detect
+ * duplicates themselves. */
 static bool is_named(const struct command *cmd)
 {
 	return (cmd->head.sequence != 0 || cmd->head.request_id_len > 0) &&
@@ -176,7 +179,8 @@ bool retry_known(const struct store *s, const struct command *cmd, struct store_
 		return true;
 	}
 	o = is_create(cmd) ? NULL : store_object(s, &cmd->id);
-	/* Another principal learns nothing of what this one did: it is refused as always. */
+	/* Do not reveal cached results to another principal; normal processing rejects the
+	 * command. */
 	if (o != NULL && !command_permitted(o, cmd))
 		return false;
 	if ((by_name || is_delete(cmd)) && name_known(s, cmd, answer))
@@ -184,8 +188,9 @@ bool retry_known(const struct store *s, const struct command *cmd, struct store_
 	return !by_name && o != NULL && number_known(o, cmd, answer);
 }
 
-/* It is about nothing, or can never be allowed: epochs only grow, and an upload is gone once it was
- * named. So it is refused again whenever it comes, and its name stays free for who may. */
+/* Return true if the target does not exist or the command can never succeed: epochs only increase,
+ * and an upload is consumed by the first command that references it. A retry is rejected again, so
+ * the result is not cached and the identifier remains available to a legitimate caller. */
 static bool is_refused_for_good(enum store_result result)
 {
 	return result == RESULT_NOT_FOUND || result == RESULT_PRINCIPAL ||

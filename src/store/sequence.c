@@ -10,23 +10,24 @@
 
 enum { SEED_SEQUENCE = 9, SEED_NEWEST = 10, WORDS = 6 };
 
-/* A remembered command: words, so that it is hashed and written as it stands. */
+/* The cached result of one command. All fields are uint64_t, so the struct can be hashed and
+ * encoded as an array. */
 struct item {
 	uint64_t number;
-	uint64_t body;     /* hash of what it asked for */
+	uint64_t body;     /* hash of the command's content */
 	uint64_t result;   /* enum store_result */
-	uint64_t revision; /* and the rest of the answer */
+	uint64_t revision; /* revision, epoch and detail are as in struct store_reply */
 	uint64_t epoch;
 	uint64_t detail;
 };
 static_assert(sizeof(struct item) == WORDS * sizeof(uint64_t), "an item is its words");
 
 struct sequence {
-	struct item *items; /* owned; in the order in which they came */
+	struct item *items; /* in arrival order; owned */
 	uint32_t n;
 	uint32_t cap;
-	uint64_t newest; /* highest number seen */
-	uint64_t digest; /* sum over the items, and newest */
+	uint64_t newest; /* highest sequence number seen */
+	uint64_t digest; /* sum of the hashes of the items and of highest */
 };
 
 enum status sequence_new(void **ret)
@@ -132,7 +133,7 @@ enum status sequence_add(struct sequence *s, uint64_t number, uint64_t body,
 	return push(s, &item);
 }
 
-/* --- As a part of a session ------------------------------------------------------------ */
+/* --- Session part operations ----------------------------------------------------------------- */
 
 static size_t part_bytes(const void *part)
 {

@@ -1,11 +1,12 @@
-/* What a session or object remembers of a client that counts its commands there: 1, 2, 3, ...
+/* Per-session deduplication window for clients that number their commands 1, 2, 3 and so on (Raft
+ * thesis, 6.3).
  *
- * The newest SEQUENCE_WINDOW numbers are remembered with their results, and everything below them
- * is too old: refused, never carried out again (Raft thesis, section 6.3). So what is remembered
- * grows with clients, not with writes, and no time limits it. Numbers may come out of order, and
- * some may be left out.
+ * The window holds the results for the highest SEQUENCE_WINDOW sequence numbers. A command below
+ * the window is rejected and never executed again. Memory use therefore grows with the number of
+ * clients, not of writes, and entries need no TTL. Numbers may arrive out of order and may have
+ * gaps.
  *
- * A part of a session: see part.h. */
+ * The window is a session part (see part.h). */
 #ifndef STORE_SEQUENCE_H
 #define STORE_SEQUENCE_H
 
@@ -17,20 +18,25 @@
 
 struct sequence;
 
-/* *ret: a struct sequence, as a part is kept. ST_NOMEM. */
+/* Allocate an empty struct sequence_window, returned as void * like other session parts. Free it
+ * with sequence_ops.free(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status sequence_new(void **ret);
 
-/* Whether this number was used. body: hash of what the command asks for. ST_NOT_FOUND: it is new.
- * ST_OK: *ret is what the first one was answered (without an id). ST_EXISTS: by another command.
- * ST_UNKNOWN: it is too old to tell. */
+/* Look up a client's sequence number. fingerprint is a hash of the command's content.
+ *
+ * Returns ST_OK for a retry, with the original reply (except its id) in *ret; ST_NOT_FOUND if the
+ * number is unused; ST_EXISTS if a different command used it; or ST_UNKNOWN if it is below the
+ * window. */
 CHECKED enum status sequence_find(const struct sequence *s, uint64_t number, uint64_t body,
                                   struct store_answer *ret);
 
-/* Remember what a new one was answered; forgets what is out of the window. ST_NOMEM. */
+/* Record the reply for an unused, nonzero sequence number, and evict entries that fall below the
+ * window. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status sequence_add(struct sequence *s, uint64_t number, uint64_t body,
                                  const struct store_answer *answer);
 
-/* u64 highest number, u8 n, n times six u64. */
+/* Append the deduplication window to b: the highest sequence number (u64), the entry count (u8),
+ * then six u64 fields per entry. */
 void sequence_encode(const struct sequence *s, struct buf *b);
 
 #endif

@@ -39,7 +39,7 @@ static uint64_t info_hash_of(const struct session *session)
 	return XXH64(session->texts, session->info_len, SEED_SESSION);
 }
 
-/* 0 when there is none of them. */
+/* Hash the protocol version, capabilities and principal. Returns 0 if all three are empty. */
 static uint64_t attrs_hash_of(const struct session *session)
 {
 	const uint64_t lens[] = {session->protocol_len, session->capabilities_len,
@@ -265,7 +265,7 @@ uint32_t session_key_place(const struct session *session, const uint8_t *key, si
 	return low;
 }
 
-/* Room for one more: the array doubles whenever it is full, which is at powers of two. */
+/* Ensure capacity for one more key. The array is doubled whenever n_keys is a power of two. */
 static enum status keys_grow(struct session *session)
 {
 	size_t n = session->n_keys;

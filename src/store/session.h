@@ -1,4 +1,5 @@
-/* One session: what its client said, who owns it, its keys, and, once used, its other parts. */
+/* In-memory representation of a session: client attributes, owner, key-value data and optional
+ * parts. */
 #ifndef STORE_SESSION_H
 #define STORE_SESSION_H
 
@@ -7,38 +8,40 @@
 #include "store/command.h"
 #include "store/part.h"
 
-/* One key of a session with its value. */
+/* One key-value pair of a session. */
 struct entry {
-	uint64_t hash;        /* what it adds to the digest */
-	uint64_t revision;    /* log index of its last change */
-	const uint8_t *value; /* behind the key, or a large one: held (blob.h) */
-	uint32_t value_len;   /* bytes of the value */
-	uint16_t key_len;     /* bytes of the key */
-	uint8_t bytes[];      /* key, then value */
+	uint64_t hash;        /* contribution to the session digest */
+	uint64_t revision;    /* log index of the last change */
+	const uint8_t *value; /* points into bytes, or holds a blob reference (blob.h) */
+	uint32_t value_len;
+	uint16_t key_len;
+	uint8_t bytes[];      /* the key, followed by the value if it is inline */
 };
 
+/* A session in the replicated store. */
 struct session {
-	struct object object;      /* its id */
-	uint8_t protocol_len;      /* bytes of each text */
-	uint16_t principal_len;    /* ... */
-	uint16_t capabilities_len; /* ... */
-	uint16_t info_len;         /* ... */
-	int64_t created_ms;        /* wall clock at creation */
-	int64_t active_ms;         /* last use, in the log's time */
-	uint64_t epoch;            /* fencing token: grows with each owner */
+	struct object object;      /* common header with the session ID */
+	uint8_t protocol_len;      /* lengths of the strings in attr_data */
+	uint16_t principal_len;
+	uint16_t capabilities_len;
+	uint16_t info_len;
+	int64_t created_ms;        /* creation time, on the leader's wall clock */
+	int64_t active_ms;         /* time of last use, on the log clock */
+	uint64_t epoch;            /* fencing token; increases with each change of owner */
 	uint64_t revision;         /* log index of the last change */
-	uint64_t owner;            /* node that claimed it; 0: none */
-	uint64_t ttl_ms;           /* expires after so long without use; 0: never */
-	uint64_t info_hash;        /* of info, computed once */
-	uint64_t attrs_hash;       /* of the other texts, computed once */
+	uint64_t owner;            /* node that claimed the session, or 0 */
+	uint64_t ttl_ms;           /* idle time before expiry; 0 disables expiry */
+	uint64_t info_hash;        /* cached hash of the client info */
+	uint64_t attrs_hash;       /* cached hash of protocol, capabilities and principal */
 	uint64_t keys_digest;      /* sum of the entries' hashes */
-	struct entry **keys;       /* in order of the keys; owned; NULL: none */
-	void **parts;              /* PART_KINDS of them, each NULL or owned; NULL: none */
-	uint32_t n_keys;           /* in use; room: the next power of two */
-	uint32_t bytes;            /* of texts, keys and overheads; parts count their own */
-	uint8_t texts[];           /* info, protocol, capabilities, principal */
+	struct entry **keys;       /* sorted by key; owned; NULL if empty */
+	void **parts;              /* owned array of PART_KINDS optional parts; NULL if there are none */
+	uint32_t n_keys;           /* number of keys; capacity is the next power of two */
+	uint32_t bytes;            /* size charged to quotas, excluding parts */
+	uint8_t texts[];           /* info, protocol, capabilities and principal, concatenated */
 };
 
+/* Downcast an object of kind OBJECT_SESSION. */
 static inline struct session *session_of(struct object *o)
 {
 	return (struct session *)o;
@@ -49,46 +52,58 @@ static inline const struct session *session_of_const(const struct object *o)
 	return (const struct session *)o;
 }
 
-/* Make a session without keys, not yet in a store. Copies what a says; epoch 1. ST_NOMEM. */
+/* Allocate a session with a copy of the attributes, no keys and epoch 1. The caller owns it until
+ * it is added to a store. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status session_new(const struct session_id *id, const struct session_attrs *a,
                                 struct session **ret);
 
-/* What it says about itself; points into the session. */
+/* Get the session's attributes. The pointers in *ret are valid for the lifetime of the session. */
 void session_attrs_of(const struct session *session, struct session_attrs *ret);
 
-/* All its bytes, parts included. */
+/* Return the bytes charged to the session's quota, including its optional parts. */
 size_t session_bytes(const struct session *session);
 
-/* A part (part.h), or NULL: it has none. */
+/* Return the session's optional part of the given kind (part.h), or NULL if it is not allocated. */
 void *session_part(const struct session *session, enum part_kind kind);
-/* Have the part. ST_NOMEM. */
+/* Allocate the session's part of the given kind unless it already exists. Returns ST_OK, ST_NOMEM,
+ * or ST_INVALID for a missing PART_SEQUENCE, which is created with sequence_new(). */
 CHECKED enum status session_part_make(struct session *session, enum part_kind kind);
-/* An empty part is no part: what was emptied costs nothing, and is encoded as if it had never been
- * there. */
+/* Free the session's empty parts, so that they use no memory and the session encodes as if they had
+ * never existed. */
 void session_settle(struct session *session);
 
-/* Make an entry. Copies the key, and the value unless it is a large one, which it holds. */
+/* Allocate a key-value entry for the session with this ID. Copies the key and a small value; takes
+ * a reference if the value is a blob. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status entry_new(const struct session_id *id, const struct command_key *key,
                               const struct bytes_view *value, uint64_t revision,
                               struct entry **ret);
+
+/* Free a key-value entry and release its blob reference, if any. */
 void entry_free(struct entry *entry);
 
-/* Place of a key among the session's, or where it would be; *ret_found: it is there. */
+/* Binary-search the session's keys. Returns the index of the key, or its insertion point if
+ * *ret_found is false. */
 uint32_t session_key_place(const struct session *session, const uint8_t *key, size_t key_len,
                            bool *ret_found);
 
-/* Put an entry at its place, instead of the one that is there if `replace`. Takes it on
- * success. ST_NOMEM. */
+/* Insert entry at pos, as returned by session_key_search(). If replace is true, the existing entry
+ * at pos is freed and replaced. Takes ownership of entry on success. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status session_key_put(struct session *session, uint32_t place, bool replace,
                                     struct entry *entry);
+
+/* Remove and free the key-value entry at index pos. */
 void session_key_drop(struct session *session, uint32_t place);
 
-/* Add a key that was read back. ST_MALFORMED: it is there already, or impossible. */
+/* Add a decoded key-value pair to a session that is being restored. Returns ST_MALFORMED if the key
+ * is a duplicate, its length is invalid or the session exceeds SESSION_BYTES_MAX, or ST_NOMEM. */
 CHECKED enum status session_take_key(struct session *session, const struct command_key *key,
                                      const struct bytes_view *value, uint64_t revision);
 
-/* Its body in a chunk (session_snapshot.c), as struct object_ops has it. */
+/* Encode a session's body for a snapshot chunk. Implements object_ops.encode. */
 void session_encode(const struct object *o, struct draft *d);
+
+/* Decode a session's body from a snapshot chunk, consuming all of c. The caller owns *ret. Fails
+ * with ST_MALFORMED, ST_UNSUPPORTED (unknown part kind) or ST_NOMEM. */
 CHECKED enum status session_decode(const struct session_id *id, struct cursor *c, struct reading *r,
                                    struct object **ret);
 

@@ -15,7 +15,8 @@ void session_id_text(const struct session_id *id, char ret[SESSION_ID_TEXT])
 	ret[SESSION_ID_TEXT - 1] = '\0';
 }
 
-/* Upper case is taken too: people paste identifiers from anywhere. */
+/* Return the value of a hexadecimal digit, or -1. Uppercase is accepted because users paste IDs
+ * from other tools. */
 static int digit_of(char c)
 {
 	if (c >= '0' && c <= '9')

@@ -1,4 +1,4 @@
-/* The parts of a session: made with their first use, gone when they are empty. */
+/* Optional session parts, which are allocated on first use and freed when empty. */
 #include <stdlib.h>
 
 #include "store/internal.h"

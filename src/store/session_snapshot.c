@@ -1,4 +1,5 @@
-/* A session's body in a chunk, and back. Layout: doc/protocol/session-state.md. */
+/* Encoding and decoding of sessions in snapshot chunks. See doc/protocol/session-state.md for the
+ * format. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,7 +91,7 @@ static enum status decode_texts(struct cursor *c, struct session_attrs *a)
 	return cursor_bytes(c, a->principal_len, &a->principal);
 }
 
-/* Everything before the keys. */
+/* Decode the fields that precede the keys, and allocate the session. */
 static enum status decode_head(const struct session_id *id, struct cursor *c, uint64_t index,
                                struct session **ret)
 {

@@ -1,9 +1,12 @@
-/* Taking images. A chunk is written down in one go, without the large texts in it, and becomes
- * bytes step by step (draft.h). The store knows its images and tells them before an object changes,
- * comes or goes: an image that has not got its bucket yet keeps the object as it was, if it does
- * not keep it already. When the image gets to the bucket, what it kept takes the place of what is
- * there. So a command pays for the object that it changes, never for a bucket, and memory for what
- * changed. */
+/* Copy-on-write snapshots of the store.
+ *
+ * Each chunk is captured at once as a draft that references blobs without copying them, and is then
+ * serialized in steps (draft.h).
+ *
+ * The store notifies its active snapshots before an object is added, modified or removed. A
+ * snapshot that has not yet captured the object's bucket saves a preimage of the object, unless it
+ * already has one. When the bucket is captured, preimages take precedence over live objects. A
+ * command thus copies only the object that it changes, never a whole bucket. */
 #include "store/snapshot.h"
 
 #include <assert.h>
@@ -14,27 +17,28 @@
 
 #include "store/chunk.h"
 
-/* An object as it was when the image began; one that was not there has no bytes. */
+/* An object as it was when the snapshot began. The draft is empty if the object did not exist. */
 struct kept {
-	struct object object; /* its place among the kept ones of its bucket */
-	struct draft draft;   /* as in a chunk */
+	struct object object; /* key in the bucket of preimages */
+	struct draft draft;   /* the object in chunk format */
 };
 
 struct image {
-	struct store *store;               /* borrowed; NULL: spoiled, for good */
-	enum status why;                   /* ... and why */
-	struct manifest manifest;          /* lengths and checksums follow with the chunks */
-	struct manifest older;             /* what need not be encoded again */
-	bool reuses;                       /* there is an older one */
-	bool done[IMAGE_CHUNKS];           /* handed out, taken over or empty */
-	unsigned next;                     /* no chunk before this one is to be done */
-	struct draft rest;                 /* chunk 0 as it was, once it changed */
-	struct draft draft;                /* the chunk that becomes bytes; empty: none does */
-	struct draft_place place;          /* ... how far, */
-	unsigned chunk;                    /* ... its number */
-	XXH3_state_t *sum;                 /* ... and checksum so far; owned */
-	struct bucket kept[STORE_BUCKETS]; /* struct kept: what changed in each */
-	size_t kept_bytes;                 /* of all of them and of rest */
+	struct store *store;               /* borrowed; NULL once the snapshot is invalidated */
+	enum status why;                   /* reason for the invalidation */
+	/* lengths and checksums are filled in as chunks are encoded */
+	struct manifest manifest;
+	struct manifest older;             /* earlier manifest whose unchanged chunks are reused */
+	bool reuses;
+	bool done[IMAGE_CHUNKS];           /* the chunk is captured, reused or empty */
+	unsigned next;                     /* all chunks below this number are done */
+	struct draft rest;                 /* chunk 0, saved before its first change */
+	struct draft draft;                /* chunk being serialized; empty between chunks */
+	struct draft_place place;          /* read position in draft */
+	unsigned chunk;                    /* number of the chunk in draft */
+	XXH3_state_t *sum;                 /* running checksum of that chunk; owned */
+	struct bucket kept[STORE_BUCKETS]; /* a struct preimage for each changed object */
+	size_t kept_bytes;                 /* total size of preimages and global_preimage */
 };
 
 enum status image_begin(struct store *s, struct image **ret)
@@ -100,7 +104,7 @@ void image_spoil_all(struct store *s)
 		detach(s->images[0], ST_CLOSED);
 }
 
-/* An older image has this chunk as it is in this one. */
+/* Return true if the chunk is unchanged since the base snapshot. */
 static bool is_known(const struct image *im, unsigned chunk)
 {
 	const struct chunk_info *old = &im->older.chunks[chunk];
@@ -151,7 +155,7 @@ void image_keep(struct store *s, const struct session_id *id, const struct objec
 
 		if (im->done[chunk] || is_known(im, chunk))
 			continue;
-		/* The command that is being applied goes on; only the image is lost. */
+		/* On failure, only the snapshot is invalidated; the command still proceeds. */
 		if (keep(im, id, o) != ST_OK)
 			detach(im, ST_UNKNOWN);
 	}
@@ -180,7 +184,8 @@ void image_reuse(struct image *im, const struct manifest *older)
 		im->older = *older;
 }
 
-/* The first chunk to encode, those that are known on the way being taken over. */
+/* Return the next chunk to encode, or SNAPSHOT_CHUNKS if none remains. Reusable chunks are skipped,
+ * and their descriptors copied from the base manifest. */
 static unsigned next_todo(struct image *im)
 {
 	for (; im->next < IMAGE_CHUNKS; im->next++) {
@@ -194,8 +199,8 @@ static unsigned next_todo(struct image *im)
 	return im->next;
 }
 
-/* Of a sub-bucket: what was kept in the place of what is there, in order of the ids. Returns how
- * many objects it was. */
+/* Encode a sub-bucket in ID order, substituting preimages for live objects. Returns the number of
+ * objects encoded. */
 static uint32_t sub_bucket_encode(const struct sub_bucket *live, const struct sub_bucket *kept,
                                   struct draft *d)
 {
@@ -267,7 +272,7 @@ static void kept_drop(struct image *im, unsigned chunk)
 	bucket_close(kept, kept_free);
 }
 
-/* Write the next chunk down: from now on it does not matter what becomes of the state. */
+/* Capture the next chunk as a draft, which later changes to the store do not affect. */
 static enum status begin_chunk(struct image *im)
 {
 	const unsigned chunk = next_todo(im);

@@ -1,17 +1,18 @@
-/* Snapshots of the state: taken bucket by bucket while commands go on, and put together again.
+/* Incremental creation and loading of store snapshots.
  *
- * The state is spread over STORE_BUCKETS buckets by session id. An image is the state at one
- * index. While it is taken, a command that changes an object whose bucket the image has not got
- * yet makes the image keep the object as it was, so that taking one never stops service and costs
- * memory only for what changes meanwhile. Several images may be taken at a time.
+ * A snapshot is the store at one log index. Objects are spread over STORE_BUCKETS buckets by ID,
+ * and the buckets are encoded one at a time while commands continue to be applied. Before a command
+ * modifies an object whose bucket is not yet encoded, the snapshot saves a copy (copy-on-write). A
+ * snapshot therefore never interrupts service and needs memory only for what changes. Several
+ * snapshots can be in progress at once.
  *
- *   chunk 0            everything that is not in buckets: limits, origins, tables of results
- *   chunks 1..BUCKETS  one bucket each; its bytes change only with the bucket
- *   manifest           index, state version, totals, and of each chunk its length, checksum,
- *                      digest and the index of its last change; small: what libraft carries
+ * A snapshot consists of:
+ * - Chunk 0: the global state (limits, origins and deduplication tables).
+ * - Chunks 1 to STORE_BUCKETS: one per bucket. A chunk changes only when its bucket does.
+ * - The manifest, which describes the chunks. It is small, and the only part libraft carries.
  *
- * Chunks whose last change is not newer than an older image's are equal to that image's and
- * need not be written or sent again. Formats: doc/protocol/session-state.md. */
+ * A chunk that is unchanged since an earlier snapshot need not be written or sent again. See
+ * doc/protocol/session-state.md for the formats. */
 #ifndef STORE_SNAPSHOT_H
 #define STORE_SNAPSHOT_H
 
@@ -24,101 +25,123 @@
 #include "store/store.h"
 
 enum {
-	STORE_BUCKETS = 1024,             /* 1 M sessions: 1,000 in each, a third of a megabyte */
-	IMAGE_CHUNKS = 1 + STORE_BUCKETS, /* the rest of the state, then the buckets */
-	MANIFEST_MAX = 64 + IMAGE_CHUNKS * 42, /* bytes of an encoded manifest */
-	IMAGE_STEP_BYTES = 512 * 1024, /* of a chunk in one step: a millisecond, in fresh memory */
-	IMAGE_SUM_BYTES = 4 * 1024 * 1024 /* ... of which only the checksum is counted */
+	STORE_BUCKETS = 1024,             /* with 1 million sessions, about 1,000 (0.3 MB) per bucket */
+	IMAGE_CHUNKS = 1 + STORE_BUCKETS, /* the global state, then one per bucket */
+	MANIFEST_MAX = 64 + IMAGE_CHUNKS * 42, /* maximum encoded size in bytes */
+	/* bytes copied per step; about 1 ms into newly allocated memory */
+	IMAGE_STEP_BYTES = 512 * 1024,
+	IMAGE_SUM_BYTES = 4 * 1024 * 1024 /* bytes checksummed per load step */
 };
 
-/* What a manifest says of one chunk. A bucket with nothing in it has no chunk: all is 0, and
- * nobody stores or sends it. */
+/* The manifest's descriptor of one snapshot chunk. For an empty bucket, all fields are 0 and no
+ * chunk is stored or sent. */
 struct chunk_info {
-	uint64_t changed;  /* log index of its last change; names its version */
-	uint64_t digest;   /* of the state in it, as store_bucket_digest() has it */
-	uint64_t checksum; /* XXH3 of its bytes */
-	uint64_t len;      /* bytes */
+	uint64_t changed;  /* log index of the last change; identifies the chunk's version */
+	uint64_t digest;   /* digest of the content, as from store_bucket_digest() */
+	uint64_t checksum; /* XXH3 of the encoded chunk */
+	uint64_t len;      /* encoded size in bytes */
 };
 
+/* The table of contents of a store snapshot. */
 struct manifest {
-	uint64_t index;                         /* of the last command in the image */
-	uint64_t digest;                        /* of the whole state */
+	uint64_t index;                         /* log index of the last command included */
+	uint64_t digest;                        /* store_digest() at that index */
 	uint32_t state_version;                 /* format of the chunks */
-	struct chunk_info chunks[IMAGE_CHUNKS]; /* chunk 0, then bucket 0 as chunk 1, ... */
+	/* chunk 0 is the global state; bucket i is chunk i + 1 */
+	struct chunk_info chunks[IMAGE_CHUNKS];
 };
 
+/* Append the encoded manifest and its checksum to b. Errors are reported through buf_status(). */
 void manifest_encode(const struct manifest *m, struct buf *b);
-/* ST_MALFORMED: cut short, wrong checksum, impossible; ST_UNSUPPORTED: a newer format. */
+/* Decode a snapshot manifest. Returns ST_MALFORMED if it is truncated, invalid or fails its
+ * checksum, or ST_UNSUPPORTED for an unknown format version. On failure, *fault has the offset and
+ * reason. */
 CHECKED enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *ret,
                                     struct fault *fault);
 
-/* The state version that a whole manifest tells, also one that is not known here; 0: damaged. */
+/* Return the state version of an encoded manifest, even a version that this release does not
+ * support. Returns 0 if the header or checksum is invalid. */
 uint32_t manifest_state_version(const uint8_t *bytes, size_t len);
 
-/* As manifest_decode(), telling the index only. */
+/* Validate an encoded manifest and return its log index in *ret_index. Fails like
+ * manifest_decode(). */
 CHECKED enum status manifest_check(const uint8_t *bytes, size_t len, struct fault *fault,
                                    uint64_t *ret_index);
 
-/* Checksum of a chunk's bytes, as chunk_info has it. */
+/* Return the XXH3 checksum of an encoded snapshot chunk, as stored in chunk_info.checksum. */
 uint64_t chunk_checksum(const uint8_t *bytes, size_t len);
 
-struct image; /* one being taken */
+struct image; /* a snapshot in progress */
 
-/* Begin one at the store's present index, between log entries: never between two commands of
- * one. Borrows s until image_end(). ST_NOMEM; ST_LIMIT: IMAGES_MAX are under way. */
+/* Start a snapshot at the store's current index. Call this only between log entries, never between
+ * two commands of one entry. The snapshot borrows s until snapshot_end().
+ *
+ * Returns ST_LIMIT if ACTIVE_SNAPSHOTS_MAX snapshots are already in progress, or ST_NOMEM. */
 CHECKED enum status image_begin(struct store *s, struct image **ret);
 
-/* Encode the next chunk that is not done and not empty: appended to b, its number in
- * *ret_chunk; in order of the numbers. ST_NOT_FOUND: all are done, *image_manifest() is complete.
- * ST_NOMEM, ST_LIMIT: b could not take it, nothing was done. For good: ST_CLOSED: the store was
- * replaced or released; ST_UNKNOWN: memory was too short to keep what changed. */
+/* Append the snapshot's next nonempty chunk to b and set *ret_chunk to its number. Chunks are
+ * produced in ascending order.
+ *
+ * Returns ST_NOT_FOUND when no chunks remain and the manifest is complete. ST_NOMEM or ST_LIMIT
+ * means that b could not hold the chunk, which remains to be encoded. Two errors are permanent:
+ * ST_CLOSED if the store was replaced or freed, and ST_UNKNOWN if copy-on-write ran out of
+ * memory. */
 CHECKED enum status image_next(struct image *im, struct buf *b, unsigned *ret_chunk);
 
-/* As image_next(), in steps: ST_BUSY: more of the chunk is to come; again, with the same b, whose
- * end is not to be looked at until then. */
+/* Incremental form of snapshot_next_chunk() that writes at most SNAPSHOT_STEP_BYTES per call. On
+ * ST_BUSY, call it again with the same b. The appended bytes are not valid until it returns
+ * ST_OK. */
 CHECKED enum status image_step(struct image *im, struct buf *b, unsigned *ret_chunk);
 
-/* As image_next(), but a chunk whose last change is at or before `known` of that chunk (the
- * older image's manifest) is not encoded again: it is taken over from there, with its length
- * and checksum, and *ret_chunk only tells of chunks that were encoded. NULL: encode all. */
+/* Make the snapshot incremental relative to an earlier manifest, which is copied.
+ * snapshot_next_chunk() then skips unchanged chunks and reuses their descriptors from base. If base
+ * is NULL, all chunks are encoded. */
 void image_reuse(struct image *im, const struct manifest *older);
 
-/* The manifest; complete once image_next() said ST_NOT_FOUND. The image's. */
+/* Return the manifest, which the snapshot owns. It is complete once snapshot_next_chunk() has
+ * returned ST_NOT_FOUND. */
 const struct manifest *image_manifest(const struct image *im);
 
-/* Bytes that it keeps because objects changed before it got to them. */
+/* Return the bytes that the snapshot holds in copy-on-write copies of state modified since it
+ * began. */
 size_t image_kept_bytes(const struct image *im);
 
-/* Complete or given up: release it. */
+/* Free a snapshot, whether or not it is complete. Accepts NULL. */
 void image_end(struct image *im);
 
-struct image_loader; /* one being put together */
+struct image_loader; /* a snapshot being loaded */
 
-/* Begin to build a state from a manifest (copied), for a store that takes state versions up to
- * newest. ST_UNSUPPORTED: this one is newer; ST_NOMEM. */
+/* Start loading the snapshot described by m, which is copied. Release the loader with
+ * snapshot_load_finish() or snapshot_load_abort(). Returns ST_UNSUPPORTED if the snapshot's state
+ * version exceeds max_version, or ST_NOMEM. */
 CHECKED enum status image_load(const struct manifest *m, uint32_t newest,
                                struct image_loader **ret);
 
-/* One chunk's bytes, in any order, each once; empty ones have none. ST_MALFORMED: they are not what
- * the manifest says, or impossible; fault->what and at (offset) say why. */
+/* Verify and load one snapshot chunk. Each nonempty chunk must be loaded exactly once, in any
+ * order. Returns ST_MALFORMED if the chunk is invalid or does not match the manifest. On failure,
+ * *fault has the offset and reason. */
 CHECKED enum status image_load_chunk(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
                                      size_t len, struct fault *fault);
 
-/* As image_load_chunk(), in steps. ST_BUSY: there is more to do; again, with the same bytes. One
- * chunk at a time. */
+/* Incremental form of snapshot_load_chunk() that does a bounded amount of work. On ST_BUSY, call it
+ * again with the same buffer. Only one chunk may be in progress at a time. */
 CHECKED enum status image_load_step(struct image_loader *l, unsigned chunk, const uint8_t *bytes,
                                     size_t len, struct fault *fault);
 
-/* All chunks are there: checks the whole state's digest and puts it in the place of s's.
- * On failure s is as before. Releases l either way. */
+/* Verify that all chunks are loaded and the store digest matches the manifest, then replace the
+ * contents of s with the loaded state. On ST_MALFORMED, s is unchanged. Always frees l. */
 CHECKED enum status image_load_finish(struct image_loader *l, struct store *s, struct fault *fault);
+
+/* Free a snapshot loader and the partially loaded state. Accepts NULL. */
 void image_load_abort(struct image_loader *l);
 
-/* Digest of one bucket, kept by every change; and the same counted anew from its content, which
- * finds memory that changed by itself. Equal unless it did. */
+/* Return the cached digest of a bucket, which is updated on every change. */
 uint64_t store_bucket_digest(const struct store *s, unsigned bucket);
+
+/* Recompute a bucket's digest from its content. A mismatch with store_bucket_digest() indicates
+ * memory corruption. */
 uint64_t store_bucket_recount(const struct store *s, unsigned bucket);
-/* The bucket of an id. */
+/* Return the index of the bucket to which an object ID maps. */
 unsigned store_bucket_of(const struct session_id *id);
 
 #endif

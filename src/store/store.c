@@ -142,7 +142,8 @@ struct session *store_find(const struct store *s, const struct session_id *id)
 	return o != NULL && o->kind == OBJECT_SESSION ? session_of(o) : NULL;
 }
 
-/* An object comes (sign +) or goes (sign -). */
+/* Add an object to the digests and byte totals, and update its sub-bucket's earliest expiry
+ * time. */
 static void bucket_came(struct store *s, struct bucket *b, const struct object *o)
 {
 	const uint64_t digest = object_digest(o);
@@ -169,7 +170,8 @@ static void bucket_went(struct store *s, struct bucket *b, const struct object *
 	s->bytes -= bytes;
 }
 
-/* The bucket of an id changes: what is there, or NULL, is what images have to keep. */
+/* Mark the bucket for id as modified and return it. Active snapshots first save o, the current
+ * object, which is NULL if the ID is being added. */
 static struct bucket *bucket_change(struct store *s, const struct session_id *id,
                                     const struct object *o)
 {
@@ -256,7 +258,7 @@ uint64_t store_rest_digest(const struct store *s)
 	return XXH64(fields, sizeof fields, SEED_REST);
 }
 
-/* The sums are kept up to date by every change; only the few words left are hashed here. */
+/* The sums are maintained incrementally, so only a few fields need hashing here. */
 uint64_t store_digest(const struct store *s)
 {
 	const uint64_t fields[] = {

@@ -1,8 +1,8 @@
-/* The replicated state machine: sessions. Pure and deterministic: the same commands in the
- * same order give the same state, results and digest on every node. No I/O, no clock: times
- * come inside commands, stamped by the leader.
+/* The replicated state machine that holds sessions. It is deterministic: the same commands in the
+ * same order produce the same state, results and digest on every node. It performs no I/O and reads
+ * no clock; the leader puts timestamps in the commands.
  *
- * Formats carry a version: doc/protocol/session-commands.md, session-state.md. */
+ * The versioned formats are specified in doc/protocol/session-commands.md and session-state.md. */
 #ifndef STORE_STORE_H
 #define STORE_STORE_H
 
@@ -14,65 +14,80 @@
 
 struct store;
 
-/* Where a command came from: retries carry the same pair and take effect once. */
+/* Identifies a command by the node that submitted it. The node's retries carry the same pair, so
+ * the command takes effect only once. */
 struct origin {
-	uint64_t id;  /* the origin's incarnation (raft id) */
-	uint64_t seq; /* grows by one with each new command of that origin */
+	uint64_t id;  /* Raft ID (incarnation) of the submitting node */
+	uint64_t seq; /* incremented for each new command from that node */
 };
 
-/* 128 random bits; as text 32 lower-case hexadecimal digits. */
+/* A session ID is 128 random bits. Its text form is 32 lowercase hexadecimal digits and a NUL. */
 enum { SESSION_ID_BYTES = 16, SESSION_ID_TEXT = 33 };
 struct session_id {
 	uint8_t bytes[SESSION_ID_BYTES];
 };
 
+/* Format a session ID as a NUL-terminated lowercase hexadecimal string. */
 void session_id_text(const struct session_id *id, char ret[SESSION_ID_TEXT]);
+
+/* Parse a session ID from exactly 32 hexadecimal digits of either case. Returns ST_OK or
+ * ST_INVALID. */
 CHECKED enum status session_id_parse(const char *text, size_t len, struct session_id *ret);
 
+/* Allocate an empty store with default limits. Free it with store_free(). Returns ST_OK or
+ * ST_NOMEM. */
 CHECKED enum status store_new(struct store **ret);
+
+/* Free a store and invalidate any snapshots in progress. Accepts NULL. */
 void store_free(struct store *s);
-/* Whom to tell of changes: watch.h. Borrows; NULL: nobody. */
 struct watches;
+
+/* Set the watches to notify when objects change (watch.h). The store borrows w. NULL disables
+ * notifications. */
 void store_set_watches(struct store *s, struct watches *w);
 
-/* What every command begins with. The rest is command.h's. */
+/* Header common to all store commands. The command bodies are defined in command.h. */
 struct command_head {
 	struct origin origin;
-	/* The log's own time, in milliseconds: what times to live run on. It only goes forward, by
-	 * the leader's monotonic clock, and stands still while nobody leads. */
+	/* The log clock in milliseconds, on which TTLs run. It advances with the leader's monotonic
+	 * clock, never goes backward, and pauses while there is no leader. */
 	int64_t now_ms;
-	int64_t wall_ms; /* the leader's wall clock, since the epoch: for people, decides nothing */
-	/* So that what a client sends again takes effect once: one of these, or none. */
-	uint64_t sequence; /* the client's number for this command of its session (or object),
-	                      from 1: sequence.h */
-	const uint8_t *request_id; /* any bytes, remembered for RETRY_ID_MS among the newest
-	                              RECENT_MAX; of a create: CREATE_ID_BYTES random ones */
-	size_t request_id_len;     /* 0: none; at most REQUEST_ID_MAX */
-	/* A text that is longer than TEXT_BYTES_MAX came before, in parts (COMMAND_UPLOAD): the
-	 * command's own one is empty then. Whatever it is answered, the upload is gone. */
-	const uint8_t *upload; /* id of the upload; NULL: none */
-	uint64_t upload_sum;   /* command_text_sum() of the whole text */
-	/* The command only takes effect if these hold of the session. */
-	uint8_t guards;           /* GUARD_... */
-	uint64_t epoch;           /* GUARD_EPOCH: its present fencing token */
-	const uint8_t *principal; /* GUARD_PRINCIPAL: whom it belongs to */
-	size_t principal_len;     /* bytes of principal */
+	int64_t wall_ms; /* the leader's Unix time; for display only */
+	/* To have its retries deduplicated, a client sets either sequence or request_id. */
+	/* per-session command number starting at 1 (sequence.h), or 0 if unused */
+	uint64_t sequence;
+	/* Opaque ID, retained for REQUEST_ID_TTL_MS while among the newest DEDUP_ENTRIES_MAX. A
+	 * create requires CREATE_REQUEST_ID_BYTES random bytes. */
+	const uint8_t *request_id;
+	size_t request_id_len;     /* at most REQUEST_ID_MAX; 0 if unused */
+	/* A value larger than INLINE_VALUE_MAX is sent beforehand with COMMAND_UPLOAD, and the
+	 * inline value is left empty. The command consumes the upload regardless of its result. */
+	const uint8_t *upload; /* upload ID, or NULL */
+	uint64_t upload_sum;   /* command_text_sum() of the complete value */
+	/* Preconditions that the session must meet for the command to take effect. */
+	uint8_t guards;           /* bitmask of GUARD_* flags */
+	uint64_t epoch;           /* expected fencing token, with GUARD_EPOCH */
+	const uint8_t *principal; /* expected principal, with GUARD_PRINCIPAL */
+	size_t principal_len;
 };
 enum { GUARD_EPOCH = 1, GUARD_PRINCIPAL = 2 };
-/* Put the origin into an encoded, well-formed command: what a client encoded itself. */
+/* Overwrite the origin in an encoded command, such as one that a client encoded. The command must
+ * be well-formed. */
 void command_stamp_origin(uint8_t *bytes, const struct origin *origin);
-/* The times, by the leader that puts the command into its log. */
+/* Overwrite the log clock and wall clock timestamps in an encoded command. The leader calls this
+ * when it appends the command to its log. */
 void command_stamp_time(uint8_t *bytes, int64_t now_ms, int64_t wall_ms);
 
-/* True when the bytes are one well-formed command: checked before proposing, and again on
- * what a peer forwards. */
+/* Return ST_OK if the buffer holds exactly one well-formed command; otherwise describe the error in
+ * *fault. Used before proposing a command, and again on commands forwarded by peers. */
 CHECKED enum status command_check(const uint8_t *bytes, size_t len, struct fault *fault);
 
-/* enum command_type of a well-formed command. */
+/* Return the enum command_type of an encoded command, which must be well-formed. */
 unsigned command_type_of(const uint8_t *bytes);
 
-/* What a command did, and the nearest common status. Every limit has its own name, so that a
- * client can be told which one it hit. Values are part of the formats: never renumber. */
+/* Command result codes, as X(name, value, closest enum status, message). Each limit has its own
+ * code so that clients can tell which one they reached. The values are part of the wire and disk
+ * formats; never renumber them. */
 #define STORE_RESULT_MAP(X)                                                              \
 	X(OK, 0, OK, "done")                                                             \
 	X(NOT_FOUND, 1, NOT_FOUND, "no such session")                                    \
@@ -116,11 +131,14 @@ enum store_result {
 	    RESULT_COUNT
 };
 
+/* The outcome of applying one command to the store. */
 struct store_answer {
 	enum store_result result;
-	uint64_t revision; /* OK: log index of the change; also of the first one of a retry */
-	uint64_t epoch;    /* OK, STALE_EPOCH: the session's fencing token; 0 after a delete */
-	/* The session; of a retried create: the first one's, not the retry's. */
+	/* on RESULT_OK, log index of the change (of the original, for a retry) */
+	uint64_t revision;
+	/* on RESULT_OK or RESULT_STALE_EPOCH, the session's fencing token; 0 after a delete */
+	uint64_t epoch;
+	/* The session ID. For a retried create, this is the ID from the original command. */
 	struct session_id id;
 	/* CONFLICT: the key's revision, 0: there is no such key; of a touch, expire: how many
 	 * sessions; of an upgrade: the state version; of an append: the event's number;
@@ -128,114 +146,143 @@ struct store_answer {
 	uint64_t detail;
 };
 
-/* Read what store_apply() gave (or what a peer sent on). ST_MALFORMED when it is no result. */
+/* Decode a command result produced by store_apply(), locally or on a peer. Returns ST_OK or
+ * ST_MALFORMED. */
 CHECKED enum status store_result_decode(const uint8_t *bytes, size_t len, struct store_answer *ret);
-/* The text of a result; static. */
+/* Return a static, human-readable message for a result code. */
 const char *store_result_text(enum store_result result);
-/* The nearest common status. */
+/* Map a result code to the closest enum status. Unknown codes map to ST_UNSUPPORTED. */
 enum status store_result_status(enum store_result result);
 
-/* Apply one committed command. The result (a status byte and a payload, see the protocol
- * document) is appended to result. Never fails for reasons that differ between nodes;
- * ST_NOMEM is fatal to the process. */
+/* Apply one committed command at the given log index and append its encoded outcome to result (see
+ * store_result_decode()). The outcome is the same on every node. The exception is ST_NOMEM, which
+ * the caller must treat as fatal to the process. */
 CHECKED enum status store_apply(struct store *s, uint64_t index, const uint8_t *bytes, size_t len,
                                 struct buf *result);
 
-/* Queries. They see the state as applied; the caller makes them linearizable by confirming a
+/* Read-only view of a session. Its pointers are valid until the next store_apply().
+ *
+ * Like all store queries, it reflects the locally applied state. For a linearizable read, confirm a
  * read index first. */
 struct session_view {
 	struct session_id id;
-	int64_t created_ms;  /* since the epoch, by the wall clock of the leader of then */
-	int64_t active_ms;   /* last use, in the log's time: store_wall_ms() */
-	uint64_t epoch;      /* fencing token: grows with each owner */
+	int64_t created_ms;  /* Unix time of creation, on the leader's clock */
+	int64_t active_ms;   /* time of last use, on the log clock; see store_wall_ms() */
+	uint64_t epoch;      /* fencing token; increases with each change of owner */
 	uint64_t revision;   /* log index of the last change */
-	const uint8_t *info; /* the store's, until the next apply */
+	const uint8_t *info; /* client information */
 	size_t info_len;
 	size_t n_keys;
-	const uint8_t *protocol; /* protocol version agreed on; the store's */
+	const uint8_t *protocol; /* negotiated protocol version */
 	size_t protocol_len;
-	const uint8_t *capabilities; /* agreed on; the store's */
+	const uint8_t *capabilities; /* negotiated capabilities */
 	size_t capabilities_len;
-	const uint8_t *principal; /* whom it belongs to; the store's */
+	const uint8_t *principal; /* identity that the session belongs to */
 	size_t principal_len;
-	uint64_t owner;  /* node that claimed it; 0: none */
-	uint64_t ttl_ms; /* expires after so long without use; 0: never */
-	size_t bytes;    /* counted against the limit of a session */
+	uint64_t owner;  /* node that claimed the session, or 0 */
+	uint64_t ttl_ms; /* idle time before expiry; 0 disables expiry */
+	size_t bytes;    /* size charged to the session quota */
 };
+
+/* Look up a session. The view is valid until the next store_apply(). Returns ST_OK or
+ * ST_NOT_FOUND. */
 CHECKED enum status store_get(const struct store *s, const struct session_id *id,
                               struct session_view *ret);
 typedef void (*store_key_cb)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                              size_t value_len);
-/* Visit the session's keys in byte order. */
+/* Call cb for each key-value pair of a session, in bytewise key order. Returns ST_NOT_FOUND if the
+ * session does not exist. */
 CHECKED enum status store_keys(const struct store *s, const struct session_id *id, store_key_cb cb,
                                void *arg);
+
+/* Return the number of sessions in the store. */
 size_t store_count(const struct store *s);
 typedef void (*store_session_cb)(void *arg, const struct session_view *session);
-/* Visit at most max sessions in id order, those behind `after` (NULL: from the first). Returns how
- * many; less than max: there are no more. */
+/* Call cb for up to max sessions in ID order, starting after the given ID, or at the beginning if
+ * after is NULL. Returns the number visited; fewer than max means that no sessions remain. */
 size_t store_page(const struct store *s, const struct session_id *after, size_t max,
                   store_session_cb cb, void *arg);
 
-/* Digest of the whole state, equal on all nodes at the same index. O(1). */
+/* Return the digest of the whole store in constant time. It is equal on all replicas at the same
+ * log index. */
 uint64_t store_digest(const struct store *s);
-/* Index of the last applied command. */
+/* Return the log index of the last applied command. */
 uint64_t store_index(const struct store *s);
-/* The log's time (struct command_head) at the last command; and about when a moment of it was, in
- * milliseconds since the epoch, for people. */
+/* Return the log clock (the replicated monotonic time used for TTLs) at the last applied
+ * command. */
 int64_t store_time_ms(const struct store *s);
+
+/* Convert a log clock time to approximate Unix time in milliseconds, for display only. */
 int64_t store_wall_ms(const struct store *s, int64_t time_ms);
 
-/* Value of one key, the store's until the next apply. ST_NOT_FOUND for either. */
+/* Get the value of a session's key. The value is valid until the next store_apply(). Returns
+ * ST_NOT_FOUND if the session or the key does not exist. */
 CHECKED enum status store_value(const struct store *s, const struct session_id *id,
                                 const uint8_t *key, size_t key_len, const uint8_t **value,
                                 size_t *value_len);
-/* The same with its revision: what a compare-and-set expects. */
+/* A key's value and its revision, which can be used for compare-and-set. */
 struct value_view {
-	const uint8_t *bytes; /* the store's, until the next apply */
+	const uint8_t *bytes; /* valid until the next store_apply() */
 	size_t len;
-	uint64_t revision; /* log index of its last change */
+	uint64_t revision; /* log index of the last change */
 };
+
+/* Get the value and revision of a session's key. Returns ST_NOT_FOUND if the session or the key
+ * does not exist. */
 CHECKED enum status store_value_view(const struct store *s, const struct session_id *id,
                                      const uint8_t *key, size_t key_len, struct value_view *ret);
-/* Bytes counted against the limit of the store. */
+/* Return the total bytes charged to the store quota, including per-item overheads. */
 size_t store_bytes(const struct store *s);
 
-/* The state version: what the members agreed to understand. An empty store has none (0) and takes
- * no other command until an upgrade says which; later ones raise it once every member takes more.
- * A release knows the versions up to its own newest. */
+/* The state version is the format version that all members have agreed to support. An empty store
+ * has STATE_VERSION_NONE and accepts only an upgrade command. Later upgrades raise the version once
+ * every member supports the new one. A release supports all versions up to state_version_newest. */
 enum { STATE_VERSION_NONE = 0, STATE_VERSION_FIRST = 1 };
 extern const uint32_t state_version_newest;
+
+/* Return the store's current state version, or STATE_VERSION_NONE before the first upgrade
+ * command. */
 uint32_t store_version(const struct store *s);
 
-/* What this node takes: state_version_newest, unless an operator holds it below. A newer version
- * that it meets, in a command or in an image, says that the cluster went on without it: nothing
- * that it applies from then on counts, and its node must stop. */
+/* Set the highest state version that this node accepts. The default is state_version_newest; an
+ * operator can pin a lower one. */
 void store_take_up_to(struct store *s, uint32_t newest);
-uint32_t store_newest(const struct store *s);
-void store_meet(struct store *s, uint32_t version);
-uint32_t store_beyond(const struct store *s); /* what it met; 0: nothing newer */
 
-/* What it may hold; replicated. In a command 0 leaves a limit as it is. */
+/* Return the highest state version that this node accepts. */
+uint32_t store_newest(const struct store *s);
+
+/* Record a state version seen in a command or snapshot. If it exceeds store_max_version(),
+ * store_unsupported_version() reports it. */
+void store_meet(struct store *s, uint32_t version);
+
+/* Return the highest state version seen that this node does not accept, or 0 if there is none. A
+ * nonzero value means that the cluster upgraded without this node: anything applied since is
+ * invalid, and the node must stop. */
+uint32_t store_beyond(const struct store *s);
+
+/* Replicated quotas of the store. In a command that sets them, 0 leaves a limit unchanged. */
 struct store_limits {
-	uint64_t sessions;           /* SESSIONS_MAX at most */
-	uint64_t bytes;              /* of everything: STORE_BYTES_MAX at most */
-	uint64_t session_bytes;      /* of one session: SESSION_BYTES_MIN to SESSION_BYTES_MAX */
-	uint64_t value_bytes;        /* of one text: TEXT_BYTES_MAX to VALUE_BYTES_MAX */
-	uint64_t principal_sessions; /* of one principal: SESSIONS_MAX at most */
+	uint64_t sessions;           /* total sessions, at most SESSIONS_MAX */
+	uint64_t bytes;              /* total size, at most STORE_BYTES_MAX */
+	uint64_t session_bytes;      /* per session, SESSION_BYTES_MIN to SESSION_BYTES_MAX */
+	uint64_t value_bytes;        /* per value, INLINE_VALUE_MAX to VALUE_BYTES_MAX */
+	uint64_t principal_sessions; /* per principal, at most SESSIONS_MAX */
 };
 
-/* How full it is. */
+/* Object counts and bytes charged to the store quota, by object kind, with the current limits. */
 struct store_usage {
-	size_t sessions; /* of them, and their bytes */
+	size_t sessions;
 	size_t session_bytes;
-	size_t uploads; /* large texts on their way */
+	size_t uploads; /* blob uploads in progress */
 	size_t upload_bytes;
 	struct store_limits limits;
 };
+
+/* Fill *ret with the store's current usage and limits. */
 void store_usage(const struct store *s, struct store_usage *ret);
 
-/* Commands that this node applied since it started and that ended so: how often a limit was hit. A
- * retry that is told its old result does not count again. */
+/* Return how many commands this node has applied with the given result since it started, for
+ * example to report how often a limit was reached. Deduplicated retries are not counted. */
 uint64_t store_answered(const struct store *s, enum store_result how);
 
 #endif

@@ -12,30 +12,31 @@
 enum { SEED_STREAM = 3, SEED_EVENT = 4, SEED_BEGIN = 8, BEGIN_FIRST = 1 };
 
 struct event {
-	uint64_t hash;        /* what it adds to the digest */
-	uint64_t revision;    /* log index of its append */
-	const uint8_t *bytes; /* in room, or a large text: held (blob.h) */
-	size_t len;           /* of bytes */
+	uint64_t hash;        /* contribution to the digest */
+	uint64_t revision;    /* log index of the append command */
+	const uint8_t *bytes; /* points to inline_data, or holds a blob reference (blob.h) */
+	size_t len;
 	uint8_t room[];
 };
 
-/* A ring would save moving pointers; streams are short, and trimming is rare. */
+/* One event stream. It uses a plain array instead of a ring buffer because streams are short and
+ * rarely trimmed. */
 struct stream {
 	uint32_t id;
-	uint64_t first;        /* number of events[0] */
-	uint64_t next;         /* number of the next one */
-	size_t bytes;          /* of the events */
-	struct event **events; /* owned, next - first of them */
-	size_t cap;            /* allocated */
+	uint64_t first;        /* event number of events[0] */
+	uint64_t next;         /* number to assign to the next event */
+	size_t bytes;          /* total size of the events */
+	struct event **events; /* owned array of (next - first) events */
+	size_t cap;            /* capacity of events */
 };
 
 struct streams {
-	struct stream *items; /* owned, by id */
+	struct stream *items; /* sorted by ID; owned */
 	size_t n;
 	size_t cap;
-	size_t bytes;    /* counted */
-	uint64_t begin;  /* first number of streams opened from now on */
-	uint64_t digest; /* sum over streams and events, and begin */
+	size_t bytes;    /* size charged to quotas */
+	uint64_t begin;  /* first event number for new streams */
+	uint64_t digest; /* sum of the hashes of the streams, events and start_number */
 };
 
 static uint64_t stream_hash(const struct stream *st)
@@ -45,7 +46,7 @@ static uint64_t stream_hash(const struct stream *st)
 	return XXH64(fields, sizeof fields, SEED_STREAM);
 }
 
-/* Where every session begins adds nothing: an empty part has the digest 0. */
+/* Hash the start number. The initial value hashes to 0 so that an empty part has digest 0. */
 static uint64_t begin_hash(uint64_t begin)
 {
 	return begin == BEGIN_FIRST ? 0 : XXH64(&begin, sizeof begin, SEED_BEGIN);
@@ -103,7 +104,7 @@ static void streams_free(void *part)
 	free(s);
 }
 
-/* Place of the first stream whose id is not smaller. */
+/* Return the index of the first stream whose ID is >= id. */
 static size_t place_of(const struct streams *s, uint32_t id)
 {
 	size_t low = 0;
@@ -127,7 +128,8 @@ static struct stream *find(const struct streams *s, uint32_t id)
 	return at < s->n && s->items[at].id == id ? &s->items[at] : NULL;
 }
 
-/* The list with room for one more, maybe moved; NULL: as before, out of memory. */
+/* Ensure capacity for one more element. Returns the possibly reallocated array, or NULL if out of
+ * memory, in which case the array is unchanged. */
 static void *roomy(void *items, size_t *cap, size_t n, size_t size)
 {
 	size_t want = *cap == 0 ? 4 : 2 * *cap;
@@ -275,8 +277,8 @@ enum status streams_trim(struct streams *s, uint32_t stream, uint64_t last)
 	return ST_OK;
 }
 
-/* Remembering costs as much as a stream, and only a stream that goes begins it: closing never
- * needs room. */
+/* Raise the first event number for new streams. The first increase is charged STREAM_OVERHEAD,
+ * which the stream being closed has just released, so closing a stream never exceeds a quota. */
 static void set_begin(struct streams *s, uint64_t begin)
 {
 	if (begin <= s->begin)
@@ -355,7 +357,7 @@ enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t af
 	return ST_OK;
 }
 
-/* --- As a part of a session ------------------------------------------------------------ */
+/* --- Session part operations ----------------------------------------------------------------- */
 
 static size_t part_bytes(const void *part)
 {
@@ -384,8 +386,9 @@ static uint64_t part_recount(const void *part)
 	return digest;
 }
 
-/* u16 n; n times: u32 id, u64 first, u32 events, and for each u64 revision, u32 length, bytes.
- * Then, when a stream was closed: u64 first number of streams opened from now on. */
+/* Encode the streams as a u16 count, then for each stream a u32 ID, u64 first event number, u32
+ * event count and the events (u64 revision, u32 length, data). If a stream was ever closed, the u64
+ * start number for new streams follows. */
 static void part_encode(const void *part, struct draft *d)
 {
 	const struct streams *s = part;

@@ -1,14 +1,14 @@
-/* The event streams of one session: what a client may ask for again after its connection broke.
+/* The event streams of a session, which a client can replay after reconnecting.
  *
- * A stream is a short log of opaque events, numbered from 1 in the order of their commands. The
- * numbers are never used again, so an event's id (stream and number) is one for the life of the
- * session: once a stream was closed, streams opened later begin behind every number that a closed
- * one had, whatever their id. Who asks for what is behind a number of a closed stream is never
- * given events of another one that he takes for its own. A stream keeps its newest events, as many
- * as the append that dropped the others said; who asks for something that is gone is told so
- * (ST_NOT_FOUND with *ret_first). Nothing is dropped but by a command.
+ * A stream is a short log of opaque events, numbered from 1 in command order. An event ID (stream
+ * and number) is unique for the lifetime of the session: a new stream starts above every number
+ * used by a closed stream, regardless of its ID. A client that resumes a closed stream therefore
+ * cannot mistake another stream's events for its own.
  *
- * A part of a session: see part.h. */
+ * Only commands remove events. Each append specifies how many of the newest events to retain, and
+ * replaying removed events fails with ST_NOT_FOUND.
+ *
+ * The streams are a session part (see part.h). */
 #ifndef STORE_STREAM_H
 #define STORE_STREAM_H
 
@@ -21,61 +21,75 @@
 
 struct streams;
 
-/* What is known of one stream. */
+/* Summary of one event stream. */
 struct stream_view {
-	uint32_t id;    /* the client's and server's name for it */
-	uint64_t first; /* number of the oldest event kept; next: none is */
-	uint64_t next;  /* number that the next event gets */
-	size_t bytes;   /* of the events kept */
+	uint32_t id;    /* stream ID, shared by client and server */
+	uint64_t first; /* number of the oldest retained event; equals next if empty */
+	uint64_t next;  /* number to assign to the next event */
+	size_t bytes;   /* total size of the retained events */
 };
 
-/* One event. */
+/* Read-only view of one event in a session's stream. */
 struct event_view {
-	uint64_t number;      /* in its stream, from 1 */
-	uint64_t revision;    /* log index of its append */
-	const uint8_t *bytes; /* the streams', until the next change */
+	uint64_t number;      /* sequence number within the stream, at least 1 */
+	uint64_t revision;    /* log index of the append command */
+	const uint8_t *bytes; /* valid until the streams are next modified */
 	size_t len;
 };
 
+/* Allocate an empty set of event streams. Free it with streams_ops.free(). Returns ST_OK or
+ * ST_NOMEM. */
 CHECKED enum status streams_new(struct streams **ret);
 
-/* Append an event, to a new stream when there is none with this id; then keep the newest `keep`
- * events of that stream (0: all). ST_LIMIT: the event is too long, or one stream or event too
- * many, *ret_what says which; ST_NOMEM. */
+/* The limit that caused streams_append() to fail: event size, events per stream or streams per
+ * session. */
 enum stream_limit {
 	STREAM_LIMIT_NONE,
 	STREAM_LIMIT_LENGTH,
 	STREAM_LIMIT_EVENTS,
 	STREAM_LIMIT_STREAMS
 };
+
+/* Parameters for appending one event to a stream. */
 struct append {
 	uint32_t stream;
-	uint32_t keep;     /* events of the stream that stay; 0: all */
+	uint32_t keep;     /* number of newest events to retain; 0 retains all */
 	uint64_t revision; /* log index of the command */
 	const uint8_t *bytes;
 	size_t len;
 };
+
+/* Append an event, creating the stream if necessary, then trim the stream to its newest a->keep
+ * events (unless that is 0). Returns ST_OK with the event's number in *ret_number, ST_LIMIT with
+ * the exceeded limit in *ret_limit, or ST_NOMEM. */
 CHECKED enum status streams_append(struct streams *s, const struct append *a, uint64_t *ret_number,
                                    enum stream_limit *ret_what);
-/* How many counted bytes an append would add, less those of the events that `keep` drops. */
+/* Return the net change in quota bytes that an append would cause. It can be negative if a->keep
+ * evicts events. s may be NULL. */
 int64_t streams_cost(const struct streams *s, const struct append *a);
 
-/* Drop the events up to a number, included. ST_NOT_FOUND: no such stream. */
+/* Remove a stream's events up to and including number last. Returns ST_NOT_FOUND if the stream does
+ * not exist. */
 CHECKED enum status streams_trim(struct streams *s, uint32_t stream, uint64_t last);
 
-/* The stream is over: drop it with its events. Streams opened later begin behind its numbers.
- * ST_NOT_FOUND. */
+/* Remove a stream and its events. Streams created later start above its event numbers. Returns
+ * ST_NOT_FOUND if the stream does not exist. */
 CHECKED enum status streams_drop(struct streams *s, uint32_t stream);
 
+/* Get the summary of the stream with the given ID. Returns ST_OK or ST_NOT_FOUND. */
 CHECKED enum status streams_get(const struct streams *s, uint32_t stream, struct stream_view *ret);
+
+/* Return the number of open event streams. */
 size_t streams_count(const struct streams *s);
-/* The i-th one in the order of their ids. */
+/* Get the summary of the i-th stream in ID order. i must be less than streams_count(). */
 void streams_at(const struct streams *s, size_t i, struct stream_view *ret);
 
-/* Visit the events behind number `after`, in order; cb returns false to stop. ST_NOT_FOUND: no
- * such stream, or events behind `after` are gone already: *ret_first is the oldest one kept, or
- * 0 when there is no such stream. */
+/* Called by streams_replay() for each event. Return false to stop the replay. */
 typedef bool (*stream_event_cb)(void *arg, const struct event_view *event);
+
+/* Call cb, in order, for each event whose number is greater than after. Returns ST_NOT_FOUND if
+ * some of those events were already removed (*ret_first is the oldest retained number) or the
+ * stream does not exist (*ret_first is 0). */
 CHECKED enum status streams_replay(const struct streams *s, uint32_t stream, uint64_t after,
                                    stream_event_cb cb, void *arg, uint64_t *ret_first);
 

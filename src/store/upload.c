@@ -16,12 +16,12 @@ enum {
 
 struct upload {
 	struct object object;
-	int64_t active_ms;     /* when the last part came, in the log's time */
-	uint64_t revision;     /* log index of the last part */
-	uint8_t *text;         /* held; zero where parts are missing */
-	size_t len;            /* of text */
-	size_t missing;        /* parts */
-	uint64_t there[WORDS]; /* a bit for each part */
+	int64_t active_ms;     /* log clock time of the latest part */
+	uint64_t revision;     /* log index of the latest part */
+	uint8_t *text;         /* reference-counted blob; missing parts are zeroed */
+	size_t len;            /* length of data in bytes */
+	size_t missing;
+	uint64_t there[WORDS]; /* bitmap with one bit per part */
 };
 
 struct object *upload_object(struct upload *u)
@@ -112,7 +112,7 @@ uint64_t upload_sum(const struct upload *u)
 	return large_hash(u->text);
 }
 
-/* --- As an object ---------------------------------------------------------------------- */
+/* --- Store object operations ----------------------------------------------------------------- */
 
 static size_t object_bytes(const struct object *o)
 {
@@ -155,7 +155,7 @@ static struct object_seen object_seen(const struct object *o)
 	return seen;
 }
 
-/* Its parts know themselves again. */
+/* Uploads need no sequence numbers, because the bitmap detects duplicate parts. */
 static void **object_sequence(struct object *o, bool make)
 {
 	(void)o;
@@ -163,8 +163,8 @@ static void **object_sequence(struct object *o, bool make)
 	return NULL;
 }
 
-/* u64 last part's time, revision; u32 length; a bit for each part; u64 sum of those that are there;
- * they. */
+/* Encoding: u64 time of the latest part, u64 revision, u32 length, bitmap of received parts, u64
+ * sum of their hashes, then their data. */
 static void object_encode(const struct object *o, struct draft *d)
 {
 	const struct upload *u = of(o);
@@ -175,7 +175,7 @@ static void object_encode(const struct object *o, struct draft *d)
 	for (size_t i = 0; i < WORDS; i++)
 		buf_u64(&d->text, u->there[i]);
 	buf_u64(&d->text, large_hash(u->text));
-	/* A part that is there does not change any more; the rest of the text may. */
+	/* Received parts are immutable, but the rest of the blob may still change. */
 	for (size_t i = 0; i < large_parts(u->len); i++) {
 		if (is_there(u, i))
 			draft_large(d, u->text, u->text + i * UPLOAD_PART_BYTES,

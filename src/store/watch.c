@@ -10,7 +10,7 @@ struct watches {
 	size_t n;
 };
 
-/* Ids are random: any of their bits will do. */
+/* IDs are random, so any of their bits can serve as a hash. */
 static struct queue *bucket_of(struct watches *w, const struct session_id *id)
 {
 	const size_t hash = (size_t)id->bytes[14] << 8 | id->bytes[15];

@@ -14,33 +14,45 @@
 #include "base/status.h"
 #include "store/store.h"
 
-enum { WATCH_BUCKETS = 8192 }; /* some 10,000 streams at a node, one each */
+/* sized for about 10,000 streams per node, with one watch each */
+enum { WATCH_BUCKETS = 8192 };
 
-/* Embedded in whoever watches; zeroed, then id and tell set. */
+/* Subscription to changes of one store object. Embed it in the subscriber, zero it, and set id and
+ * on_change before calling watch_table_add(). */
 struct watch {
 	struct session_id id;
-	/* Something happened to the object. May watch and unwatch; must not change the store. */
+	/* Called after the object changes. May add and remove watches, but must not modify the
+	 * store. */
 	void (*tell)(struct watch *w);
 	struct queue bucket;
-	struct queue changed; /* in the list of those to tell, or alone */
+	struct queue changed; /* link in the pending list; self-linked if not pending */
 	bool active;
 };
 
 struct watches;
 
+/* Create an empty table of watches on store objects. Returns ST_OK or ST_NOMEM. Free it with
+ * watch_table_free(). */
 CHECKED enum status watches_new(struct watches **ret);
-void watches_free(struct watches *w); /* nobody may watch any more */
 
+/* Free a watch table, which must be empty. Accepts NULL. */
+void watches_free(struct watches *w);
+
+/* Register an inactive watch for the store object watch->id. The caller owns the watch and must
+ * keep it valid until watch_table_remove(). */
 void watches_add(struct watches *w, struct watch *watch);
-/* Call him with the others, as if his object had changed. */
+/* Queue a registered watch for watch_table_dispatch(), as if its object had changed. */
 void watches_call(struct watches *w, struct watch *watch);
-/* No effect on who does not watch. */
+/* Unregister a watch and discard its pending notification. Does nothing if it is not registered. */
 void watches_remove(struct watches *w, struct watch *watch);
 
-/* The object with this id changed; NULL: all did, for the state was replaced. w may be NULL. */
+/* Mark the watches on the store object with this ID as pending. A NULL id marks all watches, for
+ * use after the whole state is replaced. Does nothing if w is NULL. */
 void watches_note(struct watches *w, const struct session_id *id);
-/* Call those whose object was noted since then, the oldest first and at most so many. */
+/* Run the on_change callbacks of up to max pending watches, oldest first. */
 void watches_tell(struct watches *w, unsigned max);
-bool watches_waiting(const struct watches *w); /* somebody has to be told */
+
+/* Return whether any watch is waiting for watch_table_dispatch(). */
+bool watches_waiting(const struct watches *w);
 
 #endif

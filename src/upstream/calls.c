@@ -1,5 +1,4 @@
-/* Calls at a process of an MCP server, from their begin to their end, and what it asks meanwhile.
- */
+/* Lifecycle of calls to an upstream instance, and relaying of its input requests to clients. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,9 +11,9 @@
 #include "upstream/internal.h"
 #include "upstream/transport.h"
 
-enum { HOLD_MS = 2000 }; /* a client's program tells its folders at once, or not at all */
+enum { HOLD_MS = 2000 }; /* clients respond to roots/list immediately or not at all */
 
-/* --- Ends of calls ------------------------------------------------------------------------- */
+/* --- Call completion ------------------------------------------------------------------------- */
 
 static int64_t now_us(const struct instance *r)
 {
@@ -23,7 +22,8 @@ static int64_t now_us(const struct instance *r)
 	return ops->now_us(ops->arg);
 }
 
-/* Its call is over, but perhaps another one asked: that one's client is asked again. */
+/* Release the unanswered input request of a finished call. Another call may have caused the
+ * request, so requeue it if the upstream is still waiting; otherwise reject it. */
 static void leave_question(struct work *w)
 {
 	struct instance *r = w->instance;
@@ -46,7 +46,6 @@ static void work_free(struct work *w)
 	free(w);
 }
 
-/* Nobody knows how it ended. */
 void work_lose(struct work *w, const char *why)
 {
 	struct call *c = w->call;
@@ -61,7 +60,7 @@ void work_lose(struct work *w, const char *why)
 	output_tell(c, (struct bytes_view){NULL, 0}, text);
 }
 
-/* A server with a memory began anew: its client has to know, once. */
+/* If a stateful upstream was restarted, append a one-time notice to the tool result. */
 static void add_note(struct instance *r, const struct call *c, json_t *result)
 {
 	json_t *content = json_object_get(result, "content");
@@ -91,8 +90,9 @@ void work_end(struct work *w)
 	buf_close(&text);
 }
 
-/* Servers ask for folders when they begin. With the end of a quick call the question would end,
- * too, and so on with each. */
+/* Servers often send roots/list at startup, and we relay it on the stream of an active call. A fast
+ * call would close that stream before the client could respond, so delay its result until the
+ * response arrives or ROOTS_WAIT_MS elapses. */
 void work_take_result(struct work *w, json_t *result)
 {
 	struct instance *r = w->instance;
@@ -138,9 +138,10 @@ void work_refuse(struct work *w, const json_t *error)
 	          json_string_value(json_object_get(error, "message")));
 }
 
-/* --- Calls go in --------------------------------------------------------------------------- */
+/* --- Call dispatch --------------------------------------------------------------------------- */
 
-/* What says something to this node alone stays here. */
+/* Copy the call's _meta without the keys reserved by MCP, which apply only to the hop between the
+ * client and the gateway. */
 static json_t *meta_of(const struct call *c)
 {
 	static const char ours[] = MCP_META("");
@@ -158,7 +159,8 @@ static json_t *meta_of(const struct call *c)
 	return meta;
 }
 
-/* Its parameters as the server knows them: its own names, and nothing of how clients speak here. */
+/* Build the params of the upstream request. Names lose their catalog prefix, and fields specific to
+ * the client's protocol version are dropped. */
 static json_t *params_of(const struct call *c)
 {
 	static const char *const passed[] = {"arguments", "uri", "argument", "context"};
@@ -173,7 +175,6 @@ static json_t *params_of(const struct call *c)
 	return params;
 }
 
-/* False: no memory. */
 bool work_send(struct work *w)
 {
 	const struct call *c = w->call;
@@ -218,9 +219,10 @@ void instance_cancel(struct call *c)
 	instance_turn(r);
 }
 
-/* --- Questions of the server --------------------------------------------------------------- */
+/* --- Input requests -------------------------------------------------------------------------- */
 
-/* said: what the client answered. Who has no folders works in none. */
+/* Forward the client's response to the upstream. If there is none, roots/list gets an empty
+ * list. */
 static void answer(struct instance *r, uint64_t question, bool roots, json_t *said)
 {
 	json_t *none = roots ? json_pack("{s:[]}", "roots") : NULL;
@@ -242,8 +244,8 @@ static void on_answered(struct call *c, json_t *answers)
 	instance_turn(r);
 }
 
-/* Return the client's newest call that can carry a question, or NULL. Older calls are more likely
- * to have lost their connection. *ret_active tells whether the client has any call in flight. */
+/* Return the client's newest call that can carry an input request, or NULL. Older calls are more
+ * likely to have lost their connection. *ret_active is set if the client has any call in flight. */
 static struct work *find_listener(struct instance *r, uint64_t client, bool *ret_active)
 {
 	struct work *found = NULL;
@@ -263,8 +265,8 @@ static struct work *find_listener(struct instance *r, uint64_t client, bool *ret
 	return found;
 }
 
-/* Deliver or reject a queued question. Returns false if it has to wait: all calls of its client
- * carry other questions, or it asks for the roots of a session that has no call in flight. */
+/* Deliver or reject a queued input request. Returns false if it has to wait: all calls of its
+ * client carry other input requests, or it is a roots/list for a session with no call in flight. */
 static bool dispatch_question(struct instance *r, size_t index)
 {
 	json_t *next = json_incref(json_array_get(r->questions, index));

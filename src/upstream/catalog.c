@@ -1,10 +1,11 @@
-/* What an MCP server offers, as clients find it. */
+/* Publishes an upstream's tools, prompts and resources in the catalog. */
 #include <stdio.h>
 #include <string.h>
 
 #include "upstream/internal.h"
 
-/* An entry of its list as clients are told it; NULL: they are not. */
+/* Return a copy of an upstream's list entry as presented to clients, or NULL if it has no name or
+ * is filtered out. */
 static json_t *offer_text(const struct server *s, enum offer_kind kind, json_t *entry)
 {
 	const char *name = json_string_value(json_object_get(entry, catalog_name_key(kind)));
@@ -15,7 +16,8 @@ static json_t *offer_text(const struct server *s, enum offer_kind kind, json_t *
 	text = json_deep_copy(entry);
 	if (kind == OFFER_TOOL || kind == OFFER_PROMPT)
 		(void)json_object_set_new(text, "name", json_sprintf("%s%s", s->prefix, name));
-	/* Tasks of 2025-11-25 are an experiment that ended with it. */
+	/* "execution" belongs to the experimental tasks of MCP 2025-11-25, which are not
+	 * supported. */
 	(void)json_object_del(text, "execution");
 	if (kind == OFFER_TOOL && server_fits(json_object_get(s->entry, "readOnly"), name)) {
 		if (!json_is_object(json_object_get(text, "annotations")))
@@ -26,7 +28,7 @@ static json_t *offer_text(const struct server *s, enum offer_kind kind, json_t *
 	return text;
 }
 
-/* Tasks of 2025-11-25 were an experiment: a tool that cannot do without is of no use here. */
+/* Return whether a tool requires the unsupported experimental tasks of MCP 2025-11-25. */
 static bool needs_tasks(const json_t *entry)
 {
 	const char *support =
@@ -35,7 +37,8 @@ static bool needs_tasks(const json_t *entry)
 	return support != NULL && strcmp(support, "required") == 0;
 }
 
-/* True: clients find it. */
+/* Add one of the upstream's entries to the catalog. Returns false if it is filtered out or
+ * rejected. */
 static bool add_offer(struct server *s, enum offer_kind kind, json_t *entry, bool hidden)
 {
 	struct offer_of o = {
@@ -58,7 +61,8 @@ static bool add_offer(struct server *s, enum offer_kind kind, json_t *entry, boo
 	return st == ST_OK;
 }
 
-/* Clients put "mcp__OURS__" before it, and several take 64 bytes at most, or lose all tools. */
+/* Clients prepend "mcp__SERVER__" to tool names. Several limit the result to 64 bytes and drop all
+ * tools if one name is longer. */
 static void measure_name(const struct server *s, const json_t *entry)
 {
 	enum { GOOD_MAX = 40 };
@@ -133,7 +137,7 @@ void server_hide(struct server *s, json_t *resources)
 	fill(s, OFFER_RESOURCE, json_object_get(s->told, "resources"));
 }
 
-/* True: it changed. */
+/* Update the upstream's catalog entries of one kind. Returns true if the list changed. */
 static bool take_list(struct server *s, enum offer_kind kind, json_t *list)
 {
 	const json_t *before = json_object_get(s->told, catalog_kind_name(kind));
@@ -144,7 +148,7 @@ static bool take_list(struct server *s, enum offer_kind kind, json_t *list)
 	return true;
 }
 
-/* As `npx -y` brings it about. */
+/* Unpinned commands such as `npx -y` can run a different version on each node. */
 static void compare_version(const struct server *s, const json_t *lists)
 {
 	const char *before = json_string_value(json_object_get(s->told, "version"));
@@ -173,7 +177,7 @@ bool server_listed(struct server *s, json_t *lists, bool to_one)
 	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
 		const char *name = catalog_kind_name(kinds[i]);
 
-		/* What it did not tell this time is as it was. */
+		/* A list that is omitted keeps its previous contents. */
 		if (json_object_get(lists, name) == NULL)
 			(void)json_object_set(lists, name, json_object_get(s->told, name));
 		if (!take_list(s, kinds[i], json_object_get(lists, name)))

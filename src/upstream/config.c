@@ -1,4 +1,5 @@
-/* The file that names MCP servers, as desktop clients have it; keys of ours beside theirs. */
+/* Parser for the upstream configuration file: the "mcpServers" format of desktop MCP clients,
+ * extended with erlmcp's own keys. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -11,11 +12,11 @@
 #include "upstream/internal.h"
 
 enum {
-	MS_MIN = 10000,         /* a time from here on is in milliseconds */
-	TIME_S = 300,           /* that a call may take, unless its server's entry says otherwise */
-	TIME_MAX_S = 24 * 3600, /* ... which it cannot beyond this */
-	VARIABLE_MAX = 128,     /* bytes of the name of one */
-	TEXT_MAX = 128 * 1024,  /* of a word: the kernel takes no longer ones */
+	MS_MIN = 10000,         /* a "timeout" of at least this is in milliseconds */
+	TIME_S = 300,           /* default call timeout */
+	TIME_MAX_S = 24 * 3600, /* largest configurable call timeout */
+	VARIABLE_MAX = 128,     /* buffer size for a variable name */
+	TEXT_MAX = 128 * 1024,  /* kernel limit on the size of one argument */
 };
 
 enum status servers_wrong(char *why, const char *what, const char *which)
@@ -27,7 +28,7 @@ enum status servers_wrong(char *why, const char *what, const char *which)
 static const char not_set[] = "this variable is not set where the node runs: ";
 static const char not_known[] = "only ${NAME} and ${NAME:-instead} are known, not ";
 
-/* --- ${NAME}, ${env:NAME}, ${NAME:-instead} -------------------------------------------------- */
+/* --- Variable expansion: ${NAME}, ${env:NAME}, ${NAME:-default} ------------------------------ */
 
 static size_t name_length(const char *text)
 {
@@ -38,10 +39,12 @@ static size_t name_length(const char *text)
 	return n < VARIABLE_MAX ? n : 0;
 }
 
-/* What stands at "${", whose end is `close`. False: it is neither. */
+/* Append the value of the variable reference from `at` ("${") to `close` ("}"). Returns false with
+ * a reason if the syntax is unsupported, or if the variable is unset and has no default. */
 static bool put_variable(struct buf *b, const char *at, const char *close, char *why)
 {
-	const char *begin = at + (strncmp(at, "${env:", 6) == 0 ? 6 : 2); /* as editors write it */
+	/* syntax used by editors */
+	const char *begin = at + (strncmp(at, "${env:", 6) == 0 ? 6 : 2);
 	const size_t len = name_length(begin);
 	const char *rest = begin + len;
 	char name[VARIABLE_MAX] = "";
@@ -88,7 +91,7 @@ out:
 	return ret;
 }
 
-/* --- An entry ------------------------------------------------------------------------------ */
+/* --- Upstream entries ------------------------------------------------------------------------ */
 
 static enum status read_command(struct server *s, const json_t *entry, bool expands, char *why)
 {
@@ -113,8 +116,8 @@ static enum status read_command(struct server *s, const json_t *entry, bool expa
 	return ST_OK;
 }
 
-/* Its own variables, and those of ours that are no secret: what programs, proxies and certificates
- * are found by. */
+/* Build the process environment from the entry's "env" and an allowlist of the node's non-secret
+ * variables, such as those that locate programs, proxies and certificates. */
 static enum status read_env(struct server *s, json_t *env, bool expands, char *why)
 {
 	static const char *const ours[] = {"PATH",
@@ -168,8 +171,8 @@ static enum status read_env(struct server *s, json_t *env, bool expands, char *w
 	return ST_OK;
 }
 
-/* Some clients have it in milliseconds: nobody waits for three hours, nor for less than ten
- * seconds. */
+/* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,
+ * since timeouts of about three hours or more, or of less than ten seconds, are unlikely. */
 static enum status read_time(struct server *s, const json_t *entry, char *why)
 {
 	const json_t *timeout = json_object_get(entry, "timeout");
@@ -201,7 +204,7 @@ static enum status read_memory(struct server *s, const json_t *entry, char *why)
 	return ST_OK;
 }
 
-/* Names of tools have letters, digits, "_", "-" and "." only. */
+/* Tool names may contain only letters, digits, "_", "-" and ".", so other characters become "_". */
 static enum status read_prefix(struct server *s, const json_t *entry, char *why)
 {
 	const json_t *prefix = json_object_get(entry, "prefix");
@@ -298,7 +301,7 @@ static enum status read_server(struct server *s, json_t *entry, char *why)
 	return st;
 }
 
-/* --- The file ------------------------------------------------------------------------------ */
+/* --- Configuration file ---------------------------------------------------------------------- */
 
 static enum status add(struct servers *all, const char *name, json_t *entry, char *why)
 {
@@ -329,7 +332,8 @@ static enum status add(struct servers *all, const char *name, json_t *entry, cha
 	st = server_check_keys(s, why);
 	if (st == ST_OK)
 		st = read_server(s, entry, why);
-	/* Editors have variables of their own: the other servers do without. */
+	/* Editors define their own variables. If one cannot be expanded, skip only this
+	 * upstream. */
 	if (st != ST_INVALID || (strncmp(why, not_set, sizeof not_set - 1) != 0 &&
 	                         strncmp(why, not_known, sizeof not_known - 1) != 0))
 		return st;

@@ -1,4 +1,4 @@
-/* Entries of servers that have a URL: how they are spoken to, and what they want to see. */
+/* Configuration of HTTP upstreams: URL, transport type and credentials. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +17,8 @@ const char *server_url(const json_t *entry)
 	return json_object_get(entry, "command") == NULL ? url : NULL;
 }
 
-/* "http", "streamable-http", "streamableHttp" and so on; who does not say is asked. */
+/* Map "type" ("sse", "http", "streamable-http", "streamableHttp", ...) to a transport. If it is
+ * missing or unrecognized, the transport is detected by probing the server. */
 static enum mcp_http_kind kind_of(const json_t *entry)
 {
 	const char *type = json_string_value(json_object_get(entry, "type"));
@@ -30,7 +31,8 @@ static enum mcp_http_kind kind_of(const json_t *entry)
 	                                              : MCP_HTTP_ANY;
 }
 
-/* A text of the entry, with its variables. ret: NULL if it is missing. */
+/* Read an optional string and expand its variables. The caller frees *ret, which is left unchanged
+ * if the key is missing. */
 static enum status read_text(const json_t *from, const char *name, bool expands, char **ret,
                              char *why)
 {
@@ -44,7 +46,7 @@ static enum status read_text(const json_t *from, const char *name, bool expands,
 	return *ret != NULL ? ST_OK : why[0] == '\0' ? ST_NOMEM : ST_INVALID;
 }
 
-/* What is wrong with a value is not told by showing it. */
+/* Validate and append one header. Errors omit the value, because it may be a secret. */
 static enum status put_header(struct buf *b, json_t *headers, const char *name, bool expands,
                               char *why)
 {
@@ -84,7 +86,8 @@ static enum status read_headers(json_t *headers, bool expands, char **ret, char 
 	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
-/* Desktop clients have entries for a login in a browser, too. */
+/* Read the OAuth client credentials. Desktop clients also use "oauth" for browser login, so an
+ * object without tokenUrl is ignored with a warning. */
 static enum status read_oauth(const struct server *s, const json_t *oauth, bool expands, char *why)
 {
 	struct credentials_config *config = credentials_config(s->credentials);

@@ -14,30 +14,30 @@
 #include "mcp/jsonrpc.h"
 #include "upstream/http_pool.h"
 
-enum { LASTS_MAX_S = 366 * 24 * 3600 /* what is said to last longer has no end */ };
+enum { LASTS_MAX_S = 366 * 24 * 3600 /* longer lifetimes are treated as unlimited */ };
 
 struct credentials {
-	struct http_user user; /* first; while a token is asked for */
+	struct http_user user; /* must be first; attached during a token request */
 	unsigned holders;
-	struct credentials_config config; /* its texts are owned */
-	struct buf token;                 /* empty: none */
-	int64_t got_ms;                   /* when it came */
-	int64_t ends_ms;                  /* it is good until then; */
-	int64_t renew_ms;                 /* ... and may be replaced from then on */
-	char why[CREDENTIALS_WHY_MAX];    /* there is none; "": it was not tried */
+	struct credentials_config config; /* owns its strings */
+	struct buf token;                 /* empty if there is no token */
+	int64_t got_ms;                   /* when the token was obtained */
+	int64_t ends_ms;                  /* when the token expires */
+	int64_t renew_ms;                 /* when to start renewing the token */
+	char why[CREDENTIALS_WHY_MAX];    /* why the last attempt failed, or "" */
 
-	int64_t looked_ms; /* at its file, which was ... */
+	int64_t looked_ms; /* last check of the token file */
 	struct timespec changed;
 	ino_t inode;
 
-	int64_t tried_ms;  /* when the authorization server was asked last */
-	uint64_t exchange; /* with it; 0: none */
+	int64_t tried_ms;  /* start of the last token request */
+	uint64_t exchange; /* token request in flight, or 0 */
 	bool over;
 	unsigned code;
 	struct buf answer;
 };
 
-/* --- A file -------------------------------------------------------------------------------- */
+/* --- Token file ------------------------------------------------------------------------------ */
 
 static void set_token(struct credentials *c, int64_t now_ms, const char *text, size_t len)
 {
@@ -54,8 +54,8 @@ static void set_token(struct credentials *c, int64_t now_ms, const char *text, s
 	(void)snprintf(c->why, sizeof c->why, "what should be its token has a place in no header");
 }
 
-/* Secrets of Kubernetes, and those of agents, are replaced before they expire. The file is small
- * and in memory, where such files are. */
+/* Reload the token file if it changed: Kubernetes and secret agents rotate tokens before they
+ * expire. A blocking read is acceptable because such files are small and normally memory-backed. */
 static void look_at_file(struct credentials *c, int64_t now_ms)
 {
 	const char *path = c->config.token_file;
@@ -81,7 +81,7 @@ static void look_at_file(struct credentials *c, int64_t now_ms)
 		(void)close(fd);
 }
 
-/* --- An authorization server --------------------------------------------------------------- */
+/* --- OAuth client credentials grant ---------------------------------------------------------- */
 
 static void put_encoded(struct buf *b, const char *text)
 {
@@ -138,7 +138,8 @@ static void refuse(struct credentials *c, const char *why)
 	(void)snprintf(c->why, sizeof c->why, "its authorization server gives no token: %s", why);
 }
 
-/* seconds: 0: as long as it is taken. */
+/* Compute the expiry and renewal times. With a lifetime of 0 seconds, the token is used until the
+ * upstream rejects it. */
 static void set_end(struct credentials *c, int64_t now_ms, double seconds)
 {
 	const int64_t lasts_ms =
@@ -150,7 +151,8 @@ static void set_end(struct credentials *c, int64_t now_ms, double seconds)
 	c->renew_ms = lasts_ms == 0 ? INT64_MAX : c->ends_ms - early_ms;
 }
 
-/* RFC 6749, 5.1 and 5.2. What else an error says may be more than people should see. */
+/* Parse a token response (RFC 6749, 5.1 and 5.2). Only the error code is reported, because the
+ * other error fields may be sensitive. */
 static void take_token(struct credentials *c, int64_t now_ms)
 {
 	char why[RPC_WHY_MAX];
@@ -181,7 +183,7 @@ static void on_over(struct http_user *u, uint64_t exchange, const char *failure,
 		refuse(c, failure);
 }
 
-/* Who waits for it looks again with the next tick. */
+/* Nothing to do: transports waiting for the token poll again on their next tick. */
 static void turn(struct http_user *u)
 {
 	(void)u;
@@ -227,7 +229,7 @@ static void look_at_server(struct credentials *c, struct http_pool *pool, int64_
 		buf_reset(&c->token);
 }
 
-/* --- All of it ----------------------------------------------------------------------------- */
+/* --- Public interface ------------------------------------------------------------------------ */
 
 enum status credentials_put(struct credentials *c, struct http_pool *pool, int64_t now_ms,
                             struct buf *b, char ret_why[CREDENTIALS_WHY_MAX])

@@ -1,6 +1,6 @@
-/* What an MCP server behind a URL wants to see of its clients: headers of its entry, a token from a
- * file, or one from an authorization server ("client credentials", RFC 6749, 4.4), which is renewed
- * before it expires. Nothing of it is ever told to people. */
+/* Credentials for an HTTP upstream: static headers, a bearer token read from a file, or a token
+ * from the OAuth client credentials grant (RFC 6749, 4.4), which is renewed before it expires.
+ * Secrets never appear in logs or error messages. */
 #ifndef UPSTREAM_CREDENTIALS_H
 #define UPSTREAM_CREDENTIALS_H
 
@@ -15,43 +15,53 @@ struct credentials;
 struct http_pool;
 
 enum {
-	CREDENTIALS_FILE_MAX = 64 << 10, /* bytes of a token */
-	CREDENTIALS_LOOK_MS = 1000,      /* between two looks at its file */
-	CREDENTIALS_EARLY_MS = 60000,    /* it is renewed so long before its end, at most, */
-	CREDENTIALS_PATIENCE_MS = 15000, /* ... which may take so long, */
-	CREDENTIALS_AGAIN_MS = 5000,     /* ... and not again so soon */
+	CREDENTIALS_FILE_MAX = 64 << 10, /* size limit of a token or token response, in bytes */
+	CREDENTIALS_LOOK_MS = 1000,      /* interval between checks of the token file */
+	CREDENTIALS_EARLY_MS = 60000,    /* renew at most this long before expiry */
+	CREDENTIALS_PATIENCE_MS = 15000, /* timeout of a token request */
+	CREDENTIALS_AGAIN_MS = 5000,     /* minimum interval between token requests */
 	CREDENTIALS_WHY_MAX = 512,
 };
 
-/* What there is; else NULL. Owned. */
+/* Authentication settings of an HTTP upstream. Unset fields are NULL. All strings are
+ * heap-allocated and owned by the enclosing struct credentials. */
 struct credentials_config {
-	char *headers;    /* "Name: value\n", each */
-	char *token_file; /* a bearer token */
-	char *token_url;  /* of an authorization server, with ... */
+	char *headers;    /* static headers, as "Name: value\n" lines */
+	char *token_file; /* path of a file containing a bearer token */
+	char *token_url;  /* OAuth token endpoint */
 	char *client_id;
 	char *client_secret;
-	char *scope;    /* of the token, and ... */
-	char *resource; /* ... which server it is for (RFC 8707) */
+	char *scope;    /* OAuth scope to request */
+	char *resource; /* resource indicator (RFC 8707) */
 };
 
-/* NULL: no memory. */
+/* Create empty upstream credentials with a reference count of 1. Returns NULL if out of memory. */
 struct credentials *credentials_new(void);
-/* Each who holds them frees them. */
+/* Take a reference to c and return c. Release it with credentials_unref(). */
 struct credentials *credentials_hold(struct credentials *c);
-void credentials_free(struct credentials *c); /* works on NULL */
-/* To be filled in before they are used. */
+
+/* Release a reference. Releasing the last one cancels any token request and frees c. Accepts
+ * NULL. */
+void credentials_free(struct credentials *c);
+/* Return the settings embedded in c, which the caller must fill in before first using c. */
 struct credentials_config *credentials_config(struct credentials *c);
 
-/* Append headers for a request. ST_AGAIN: they will be here soon; ST_REFUSED: there are none,
- * ret_why says why; ST_NOMEM. */
+/* Append the static headers and the bearer token for an upstream request to b, reloading or
+ * requesting the token if necessary. now_ms is monotonic time.
+ *
+ * Returns ST_OK, ST_AGAIN while waiting for a token, ST_REFUSED with ret_reason if no token could
+ * be obtained, or ST_NOMEM. */
 CHECKED enum status credentials_put(struct credentials *c, struct http_pool *pool, int64_t now_ms,
                                     struct buf *b, char ret_why[CREDENTIALS_WHY_MAX]);
-/* A server does not take them: they may be too old. */
+/* Discard the cached token after the upstream rejected it, since it may have expired. A token
+ * obtained within the last CREDENTIALS_RETRY_MS is kept. */
 void credentials_denied(struct credentials *c, int64_t now_ms);
-/* The pool is about to end. Works on NULL. */
+/* Cancel any OAuth token request in flight. Call this before closing the HTTP pool. Accepts
+ * NULL. */
 void credentials_stop(struct credentials *c);
 
-/* The form that asks for a token. */
+/* Append the form-encoded body of an OAuth client credentials token request (RFC 6749, 4.4.2) to
+ * b. */
 void credentials_put_form(struct buf *b, const struct credentials_config *config);
 
 #endif

@@ -2,12 +2,12 @@
 
 #include <stdlib.h>
 
-enum { CONNECT_MS = 10000 /* as browsers and the other clients wait */ };
+enum { CONNECT_MS = 10000 /* in line with browsers and other clients */ };
 
 struct http_pool {
 	struct http_client *client;
-	uint64_t users;     /* so many entered */
-	struct queue awake; /* those who got something */
+	uint64_t users;     /* total ever attached; selects each user's request ID range */
+	struct queue awake; /* users with events to process */
 };
 
 static void wake(struct http_user *u)
@@ -109,7 +109,7 @@ void http_pool_tell(struct http_pool *p, const struct http_client_request *q)
 	struct http_client_request request = *q;
 
 	request.arg = NULL;
-	/* Without memory it is left out: nobody waits for it. */
+	/* Best effort: the request is dropped if out of memory. */
 	(void)!http_client_ask(p->client, &request);
 }
 

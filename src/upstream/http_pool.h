@@ -1,7 +1,9 @@
-/* All HTTP of the MCP servers of others: their connections, and who hears of which exchange.
+/* Connection pool shared by all HTTP upstreams. It routes each response to the component that sent
+ * the request.
  *
- * What comes is noted first; then each who got something has his turn, in which he may ask, drop,
- * and end. */
+ * Events are delivered in two phases. The response callbacks only record what arrived. Then
+ * on_process runs for each user that received an event, and may send requests, cancel them or
+ * detach. */
 #ifndef UPSTREAM_HTTP_POOL_H
 #define UPSTREAM_HTTP_POOL_H
 
@@ -15,12 +17,17 @@
 struct http_pool;
 struct uv_loop_s;
 
-/* Embedded in who asks. */
+/* Registration with the upstream HTTP connection pool. Embed it in the struct that sends requests,
+ * and initialize it with http_pool_attach(). */
 struct http_user {
 	const struct http_user_ops *ops;
 	struct http_pool *pool;
-	struct queue awake; /* private */
+	struct queue awake; /* private: link in the pool's list of users with events */
 };
+
+/* Callbacks for requests sent through the HTTP pool. The first three only record the response. In
+ * on_complete, failure is NULL on success, and sent is true if the request may have reached the
+ * server. on_process runs after each batch of events and may call back into the pool. */
 struct http_user_ops {
 	void (*head)(struct http_user *u, uint64_t exchange, const struct http_client_head *head);
 	void (*body)(struct http_user *u, uint64_t exchange, const void *bytes, size_t len);
@@ -28,20 +35,28 @@ struct http_user_ops {
 	void (*turn)(struct http_user *u);
 };
 
+/* Create an HTTP connection pool on loop. SSL_CERT_FILE, if set, names the trusted CA certificates.
+ * On success, release *ret with http_pool_close(). */
 CHECKED enum status http_pool_open(struct uv_loop_s *loop, struct http_pool **ret);
-/* Last words may still be said; nobody hears of anything. Works on NULL. */
+/* Close and free the pool. Requests that have a timeout are allowed to finish, but no more
+ * callbacks run. Accepts NULL. */
 void http_pool_close(struct http_pool *p);
 
-/* Returns what the names of his exchanges begin behind: nobody else has the next 2^32. */
+/* Register u with the HTTP pool. Returns the base of a range of 2^32 request IDs reserved for u,
+ * which numbers its requests from base + 1. ops must outlive the registration. */
 uint64_t http_pool_enter(struct http_pool *p, struct http_user *u, const struct http_user_ops *ops);
-/* ... and of all that he asked nothing is heard any more. */
+/* Unregister u from its HTTP pool and cancel its requests. No more callbacks run for u. */
 void http_pool_leave(struct http_user *u);
-/* q->arg is filled in. Without memory it is over at once. */
+/* Send an HTTP request and deliver the response to u's callbacks. req->arg is ignored. If out of
+ * memory, on_complete reports the failure before this returns. */
 void http_pool_ask(struct http_user *u, const struct http_client_request *q);
-/* The same for a request whose end nobody waits for. */
+/* Send a best-effort HTTP request. The response and any error are discarded. */
 void http_pool_tell(struct http_pool *p, const struct http_client_request *q);
+
+/* Cancel an HTTP request without running its callbacks. Does nothing if it has already
+ * completed. */
 void http_pool_drop(struct http_user *u, uint64_t exchange);
-/* Read no more of what he gets until it is false. */
+/* Pause or resume reading the responses to all of u's HTTP requests, to apply backpressure. */
 void http_pool_pause(struct http_user *u, bool pause);
 
 #endif

@@ -1,4 +1,4 @@
-/* A process of an MCP server, or a session behind its URL: its begin, what it says, its end. */
+/* Lifecycle and event handling of an upstream instance: one stdio process or one HTTP session. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,13 +9,13 @@
 #include "upstream/transport.h"
 
 enum {
-	NOTE_MAX = 255,   /* bytes of a line of standard error that people see */
-	LINE_COST = 4096, /* each line is read, and told: more work than its bytes */
+	NOTE_MAX = 255,   /* bytes of a stderr line that are logged */
+	LINE_COST = 4096, /* per-line processing overhead, charged in bytes */
 	/* Log and progress output that may accompany each response without counting as a flood. */
 	RESPONSE_ALLOWANCE = 16 * LINE_COST,
 };
 
-/* --- What it is told ---------------------------------------------------------------------- */
+/* --- Subscriptions and backoff --------------------------------------------------------------- */
 
 static void watch(struct instance *r, const char *uri, bool wanted)
 {
@@ -24,7 +24,6 @@ static void watch(struct instance *r, const char *uri, bool wanted)
 	mcp_client_watch(r->client, uri, wanted, servers_now_ms(s->all) + s->time_ms);
 }
 
-/* The next process has to know, too. */
 void instance_watch(struct instance *r, const char *uri, bool wanted)
 {
 	if (wanted)
@@ -37,7 +36,6 @@ void instance_watch(struct instance *r, const char *uri, bool wanted)
 	instance_turn(r);
 }
 
-/* The first time may be an accident; then it waits 1 s, 2 s, and so on. */
 void retry_failed(struct retry *r, int64_t now_ms, const char *why)
 {
 	const unsigned doublings = r->failures == 0 ? 0 : r->failures - 1;
@@ -50,7 +48,7 @@ void retry_failed(struct retry *r, int64_t now_ms, const char *why)
 	(void)snprintf(r->why, sizeof r->why, "%s", why);
 }
 
-/* --- Its process --------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void instance_stop(struct instance *r)
 {
@@ -66,8 +64,9 @@ void instance_stop(struct instance *r)
 	r->remembers = r->outdated = false;
 }
 
-/* What only reads, or was not begun, may go on with the next process, once, unless its client has a
- * question. */
+/* Resend a call that is read-only or was not executed, restarting the instance if necessary. A call
+ * is retried at most once, and not while an input request is pending. Returns true if it was
+ * resent. */
 static bool go_on(struct work *w, bool asks)
 {
 	struct instance *r = w->instance;
@@ -106,7 +105,7 @@ void instance_go_on(struct instance *r, bool came_up, const char *why)
 	}
 }
 
-/* Its process is gone, or of no use. */
+/* Handle an instance that exited or became unusable: stop it, then retry or fail its calls. */
 static void over(struct instance *r, const char *why)
 {
 	struct server *s = r->server;
@@ -146,7 +145,8 @@ static void refund_response(struct instance *r)
 	r->message_cost = 0;
 }
 
-/* Half as much next time, as long as it does not stop: this thread has others to hear. */
+/* Start a new throttling interval. The budget is halved for as long as the upstream exceeds it,
+ * because the HTTP thread has other connections to serve. */
 static void hear_again(struct instance *r)
 {
 	const bool too_much = r->said > r->may_say;
@@ -179,7 +179,7 @@ static void on_said(void *arg, const char *line, size_t len, uint64_t origin)
 	update_throttle(r);
 }
 
-/* A line of its own goes to the log, as long as there are few. */
+/* Log a line of upstream output, subject to a rate limit. */
 static void log_line(struct server *s, const char *before, const char *line, size_t len)
 {
 	const int64_t now_ms = servers_now_ms(s->all);
@@ -194,7 +194,7 @@ static void log_line(struct server *s, const char *before, const char *line, siz
 		server_log(s, SERVERS_INFO, "it says more than is written here");
 }
 
-/* Standard error is the server's log. Some say much there. */
+/* An MCP server logs to stderr, sometimes heavily, so stderr counts against the output budget. */
 static void on_line(void *arg, const char *line, size_t len)
 {
 	struct instance *r = arg;
@@ -286,7 +286,8 @@ bool instance_start(struct instance *r, char ret_why[SERVERS_WHY_MAX])
 	return false;
 }
 
-/* Each goes to all nodes, through the log: what changes all the time is told ten times a second. */
+/* Each resource update reaches all nodes through the Raft log, so updates are coalesced and
+ * published once per tick (ten times per second). */
 static void tell_updated(struct instance *r)
 {
 	const struct servers_ops *ops = &r->server->all->ops;
@@ -314,7 +315,7 @@ void instance_tick(struct instance *r, int64_t now_ms)
 		instance_stop(r);
 }
 
-/* --- What it says -------------------------------------------------------------------------- */
+/* --- Events from the upstream ---------------------------------------------------------------- */
 
 static void tell_progress(struct call *c, json_t *params)
 {
@@ -367,7 +368,7 @@ static void take_instructions(struct server *s, json_t *text)
 		s->instructions = json_incref(text);
 }
 
-/* hello: its result of initialize. */
+/* Handle a completed handshake. init_result is the upstream's result for initialize. */
 static void on_ready(struct instance *r, const json_t *hello)
 {
 	const char *version =
@@ -388,7 +389,7 @@ static void on_ready(struct instance *r, const json_t *hello)
 	           servers_now_ms(r->server->all) - r->began_ms);
 }
 
-/* About a call: it may be over here. */
+/* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
 static void act_on_work(struct work *w, const struct mcp_client_event *e)
 {
 	if (w == NULL)
@@ -413,7 +414,8 @@ static void take_lists(struct instance *r, json_t *lists)
 		ops->told(ops->arg, s->name, lists);
 }
 
-/* What only reads is asked again by the same way. */
+/* Handle a request whose response will never arrive. A read-only call is retried on the same
+ * transport. */
 static void lose(struct work *w, const struct mcp_client_event *e)
 {
 	if (w == NULL)
@@ -468,7 +470,6 @@ static void act(struct instance *r, const struct mcp_client_event *e)
 	}
 }
 
-/* All that there is to do, however it came about. */
 void instance_turn(struct instance *r)
 {
 	struct mcp_client_event e;

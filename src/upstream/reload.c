@@ -1,4 +1,5 @@
-/* The file that names MCP servers changes while they work: who is not concerned does not notice. */
+/* Live reload of the upstream configuration file. Upstreams whose entries are unchanged keep
+ * running. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +7,7 @@
 #include "os/file_watch.h"
 #include "upstream/internal.h"
 
-enum { LOOK_MS = 1000 /* between two looks at the file */ };
+enum { LOOK_MS = 1000 /* interval between checks of the file */ };
 
 #define SWAP(one, other)                      \
 	do {                                  \
@@ -15,7 +16,8 @@ enum { LOOK_MS = 1000 /* between two looks at the file */ };
 		(other) = kept;               \
 	} while (0)
 
-/* What the file says of it. Others refer to the server itself, by its name. */
+/* Swap only the configured settings. The struct keeps its address and name, which other modules
+ * refer to. */
 static void swap_entries(struct server *a, struct server *b)
 {
 	SWAP(a->entry, b->entry);
@@ -33,7 +35,8 @@ static void swap_entries(struct server *a, struct server *b)
 	SWAP(a->memory_max, b->memory_max);
 }
 
-/* Who works ends that first. Clients hear from the next process that this one is gone. */
+/* Stop idle instances now, and busy ones once their calls finish. Clients get a restart notice with
+ * their next result. */
 static void stop_instances(struct server *s)
 {
 	struct queue *pos;
@@ -50,7 +53,8 @@ static void stop_instances(struct server *s)
 	}
 }
 
-/* As clients find it now; what it told last is right until it tells something else. */
+/* Rebuild the catalog entries under the new configuration, using the cached lists until the
+ * upstream sends new ones. */
 static void offer_again(struct server *s)
 {
 	json_t *told = s->told;
@@ -58,11 +62,12 @@ static void offer_again(struct server *s)
 	s->told = NULL;
 	if (told != NULL)
 		(void)server_listed(s, told, false);
-	s->own = false; /* it is asked soon */
+	s->own = false; /* triggers a refetch */
 	json_decref(told);
 }
 
-/* successor: has its name, and its tools until it tells its own; NULL: none. */
+/* Withdraw an upstream's catalog entries and stop its instances. successor is its replacement of
+ * the same name, or NULL; it inherits the lists until it has fetched its own. */
 static void end(struct server *s, struct server *successor)
 {
 	json_t *none = json_pack("{s:[], s:[], s:[], s:[]}", "tools", "resources",
@@ -82,7 +87,7 @@ static void end(struct server *s, struct server *successor)
 	stop_instances(s);
 }
 
-/* s: as the file says it now. It is gone then. */
+/* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
 static void change(struct server *old, struct server *s)
 {
 	server_log(old, SERVERS_NOTICE, "it changed in the file");
@@ -110,7 +115,8 @@ static struct server *find_named(const struct queue *servers, const char *name)
 	return NULL;
 }
 
-/* With another `state` it is another server: where a provider lives never changes its kind. */
+/* Find the upstream with the same name and "state". A different "state" counts as a different
+ * upstream, because a provider's kind of placement cannot change. */
 static struct server *find(const struct queue *servers, const struct server *like)
 {
 	struct queue *pos;

@@ -1,10 +1,11 @@
-/* What is measured of MCP servers of others. */
+/* Per-upstream statistics. */
 #include <stdio.h>
 #include <string.h>
 
 #include "upstream/internal.h"
 
-/* works: one of its processes has come up. Who fails again and again is not starting between. */
+/* Derive the reported state. any_ready is true if an instance has completed its handshake. An
+ * upstream that fails repeatedly is reported as failed even during a new start attempt. */
 static enum upstream_state state_of(const struct server *s, const struct upstream_figures *f,
                                     bool works)
 {

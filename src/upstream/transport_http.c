@@ -1,4 +1,5 @@
-/* An MCP server behind a URL: mcp/client/http.h decides, and here it meets the network. */
+/* HTTP transport for upstreams. It performs the network I/O for the sans-I/O state machine in
+ * mcp/client/http.h. */
 #include "upstream/transport.h"
 
 #include <stdio.h>
@@ -10,18 +11,19 @@
 #include "upstream/http_pool.h"
 #include "upstream/internal.h"
 
-enum { LEAVE_MS = 1000 /* for the end of a session: it ends by itself, too */ };
+enum { LEAVE_MS = 1000 /* short, because an undeleted session expires anyway */ };
 
 struct remote {
-	struct transport transport; /* first */
+	struct transport transport; /* must be first */
 	struct http_user user;
 	struct transport_ops ops;
 	const struct server *server;
-	struct credentials *credentials; /* that were right for this URL; held */
+	/* reference to the credentials configured for this URL */
+	struct credentials *credentials;
 	struct mcp_http *http;
-	struct buf headers; /* of a request */
+	struct buf headers; /* buffer for request headers */
 	bool turning;
-	bool left; /* nobody wants to hear of it */
+	bool left; /* no more callbacks may run */
 };
 
 static int64_t now_ms(const struct remote *r)
@@ -29,7 +31,7 @@ static int64_t now_ms(const struct remote *r)
 	return servers_now_ms(r->server->all);
 }
 
-/* --- What happens -------------------------------------------------------------------------- */
+/* --- HTTP pool callbacks --------------------------------------------------------------------- */
 
 static void on_head(struct http_user *u, uint64_t exchange, const struct http_client_head *h)
 {
@@ -54,9 +56,10 @@ static void on_over(struct http_user *u, uint64_t exchange, const char *failure,
 	mcp_http_over(r->http, now_ms(r), exchange, failure, sent);
 }
 
-/* --- What is done -------------------------------------------------------------------------- */
+/* --- State machine actions ------------------------------------------------------------------- */
 
-/* The credentials are r->headers already; what this request has to say comes behind them. */
+/* Send a request. ht->headers already holds the credentials, and the request's own headers are
+ * appended temporarily. */
 static void ask(struct remote *r, const struct mcp_http_action *a)
 {
 	const size_t credentials = r->headers.len;
@@ -87,7 +90,8 @@ static void over(struct remote *r, const char *why, uint64_t undone)
 	ops.ended(ops.arg, text, undone);
 }
 
-/* Without them nothing can be asked. */
+/* Rebuild the credential headers. Requests are held while a token is pending, and the transport
+ * fails if none can be obtained. */
 static void find_credentials(struct remote *r)
 {
 	char why[CREDENTIALS_WHY_MAX];
@@ -154,7 +158,7 @@ static void on_turn(struct http_user *u)
 	turn(CONTAINER_OF(u, struct remote, user));
 }
 
-/* --- As a transport ------------------------------------------------------------------------ */
+/* --- Transport methods ----------------------------------------------------------------------- */
 
 static void say(struct transport *t, const void *lines, size_t len)
 {

@@ -1,4 +1,4 @@
-/* A process of an MCP server: lines on its standard input and output. */
+/* Stdio transport for upstreams: newline-delimited messages on a subprocess's stdin and stdout. */
 #include "upstream/transport.h"
 
 #include <inttypes.h>
@@ -11,12 +11,12 @@
 #include "upstream/internal.h"
 
 struct process {
-	struct transport transport; /* first */
+	struct transport transport; /* must be first */
 	struct transport_ops ops;
 	const struct server *server;
 	struct child *child;
 	int64_t began_ms;
-	char last[256]; /* line of its standard error */
+	char last[256]; /* last non-blank line, for the exit message */
 };
 
 static void on_said(void *arg, const char *line, size_t len)

@@ -1,4 +1,4 @@
-/* MCP servers of others: what each offers, and which client gets which of its processes. */
+/* Upstream discovery, and assignment of upstream instances to clients. */
 #include "upstream/upstream.h"
 
 #include <assert.h>
@@ -55,7 +55,7 @@ void servers_put_instructions(const struct servers *all, struct buf *b)
 	}
 }
 
-/* --- Who gets which process ---------------------------------------------------------------- */
+/* --- Instance assignment --------------------------------------------------------------------- */
 
 static void instance_free(struct instance *r)
 {
@@ -86,7 +86,7 @@ static struct instance *instance_new(struct server *s)
 	return r;
 }
 
-/* Its own; else the one that waits for somebody. NULL: none. */
+/* Return the instance that serves key, otherwise an unassigned spare, otherwise NULL. */
 static struct instance *find_instance(struct server *s, const struct call_owner *c)
 {
 	struct instance *waiting = NULL;
@@ -104,7 +104,8 @@ static struct instance *find_instance(struct server *s, const struct call_owner 
 	return waiting;
 }
 
-/* Who did not use his for longest makes room. */
+/* At the instance limit, evict the least recently used idle instance. Returns false if all are
+ * busy. */
 static bool make_room(struct server *s)
 {
 	struct queue *pos;
@@ -123,7 +124,8 @@ static bool make_room(struct server *s)
 	return false;
 }
 
-/* The same for one more process. Whose process ends keeps his place, and is told so. */
+/* At the process limit, stop the least recently used idle process. Its instance is kept so that the
+ * client gets a restart notice. Returns false if all are busy. */
 static bool make_process_room(struct server *s)
 {
 	struct instance *idle = NULL;
@@ -133,7 +135,7 @@ static bool make_process_room(struct server *s)
 
 	if (s->url != NULL)
 		return true;
-	/* The analyzer takes neighbours for freed that were unlinked before they were freed. */
+	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
 	QUEUE_EACH (pos, after, &s->instances) {
 		struct instance *r = CONTAINER_OF(pos, struct instance, link);
@@ -151,7 +153,8 @@ static bool make_process_room(struct server *s)
 	return idle != NULL;
 }
 
-/* What the server asked before it had a client it has to ask again. */
+/* Assign a spare instance to a client, and prompt the upstream to request the roots again now that
+ * a client can respond. */
 static void take_instance(struct instance *r, const struct call_owner *c)
 {
 	r->taken = true;
@@ -160,7 +163,8 @@ static void take_instance(struct instance *r, const struct call_owner *c)
 		mcp_client_roots_changed(r->client);
 }
 
-/* Its own, perhaps without a process yet. NULL: there is no room. */
+/* Find or create the instance for key, without starting it. Returns NULL if there is no
+ * capacity. */
 static struct instance *give_instance(struct server *s, const struct call_owner *c)
 {
 	struct instance *r = find_instance(s, c);
@@ -176,7 +180,7 @@ static struct instance *give_instance(struct server *s, const struct call_owner 
 	return r;
 }
 
-/* With a process. NULL: ret_why says why there is none. */
+/* Return the instance for key, starting it if necessary, or NULL with a message in ret_reason. */
 static struct instance *use_instance(struct server *s, const struct call_owner *c,
                                      char ret_why[SERVERS_WHY_MAX])
 {
@@ -230,14 +234,14 @@ static void arrive_common(struct server *s)
 	struct queue *front = queue_front(&s->instances);
 
 	s->here = true;
-	/* Nobody else has begun what was under way when it was stopped. */
+	/* No other node has taken over the calls that were in flight when the instance stopped. */
 	if (front != NULL)
 		instance_go_on(CONTAINER_OF(front, struct instance, link), true,
 		               "it was stopped, as this node was cut off");
 }
 
-/* Two that write the same files must not run at a time. What they worked on is claimed by others.
- */
+/* Stop the cluster-wide instance immediately, because two instances must never write the same files
+ * concurrently. Other nodes take over its calls. */
 static void leave_common(struct server *s)
 {
 	struct queue *front = queue_front(&s->instances);
@@ -247,7 +251,8 @@ static void leave_common(struct server *s)
 		instance_stop(CONTAINER_OF(front, struct instance, link));
 }
 
-/* What it may have had here for this client is of another time. */
+/* Called when this node becomes the owner for key. Any state left from an earlier placement is
+ * stale and is discarded. */
 static void arrive(struct provider *provider, const struct call_owner *c, bool forgot)
 {
 	struct server *s = (struct server *)provider;
@@ -256,13 +261,14 @@ static void arrive(struct provider *provider, const struct call_owner *c, bool f
 	if (s->common)
 		arrive_common(s);
 	if (r == NULL)
-		return; /* the call finds the same */
+		return; /* without capacity, the call itself reports the error */
 	if (r->remembers)
 		instance_stop(r);
 	r->forgot = forgot;
 }
 
-/* What still works for it here ends by itself, or is stopped: others have claimed it. */
+/* Called when this node is no longer the owner for key. A busy instance is stopped once its calls
+ * finish or are canceled by a takeover. */
 static void leave(struct provider *provider, const struct call_owner *c)
 {
 	struct server *s = (struct server *)provider;
@@ -299,11 +305,11 @@ static void cancel(struct provider *provider, struct call *c)
 	instance_cancel(c);
 }
 
-/* --- Time ---------------------------------------------------------------------------------- */
+/* --- Periodic work --------------------------------------------------------------------------- */
 
-/* Until it has told what it has, it is started for that; and it is kept for the first client. The
- * one of all clients and nodes always runs somewhere. Who has a URL may come back as another one,
- * without a word. */
+/* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
+ * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
+ * upstream are refreshed periodically, because it can be redeployed without notice. */
 static void look(struct server *s, int64_t now_ms)
 {
 	static const struct call_owner nobody;
@@ -338,7 +344,8 @@ static void look(struct server *s, int64_t now_ms)
 	(void)instance_start(r, why);
 }
 
-/* That a server began anew is told once: that answer has to arrive. */
+/* An instance with a pending restart notice is not warm: the notice is sent only once, so that
+ * response must not be lost. */
 static bool is_warm(struct provider *provider, const struct call_owner *c)
 {
 	const struct instance *r = find_instance((struct server *)provider, c);
@@ -385,12 +392,12 @@ void servers_watch(struct servers *all, const struct call_owner *c, const char *
 	if (offer == NULL || offer->provider->begin != begin)
 		return;
 	r = use_instance((struct server *)offer->provider, c, why);
-	/* Of all that share one, others may want to hear on. */
+	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
 	if (r != NULL && (wanted || (!r->server->shared && !c->is_principal)))
 		instance_watch(r, uri, wanted);
 }
 
-/* --- Begin and end ------------------------------------------------------------------------- */
+/* --- Startup and shutdown -------------------------------------------------------------------- */
 
 enum status servers_open(const char *path, const struct servers_options *options,
                          const struct servers_ops *ops, struct servers **ret,

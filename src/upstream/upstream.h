@@ -1,10 +1,11 @@
-/* MCP servers of others, unchanged: programs that speak MCP on standard input and output. The file
- * that desktop clients have ("mcpServers") names them: doc/gateway.md.
+/* Upstreams: unmodified MCP servers behind the gateway, reached over stdio or HTTP. They are
+ * configured in the "mcpServers" format of desktop clients; see doc/gateway.md.
  *
- * What they offer is in the catalog as soon as they told it. A client's session gets a process of
- * its own at its first call, so that two clients never share what a server remembers, at one node
- * of the cluster (provider/provider.h, struct provider_memory). `shared` ones have one process for
- * all at each node, `cluster` ones in the whole cluster, and `user` ones for each principal. */
+ * An upstream's tools, prompts and resources enter the catalog as soon as it lists them. By
+ * default, each client session gets its own instance on its first call, so that clients never share
+ * upstream state. The instance runs on one node (struct provider_memory in provider/provider.h).
+ * The "state" setting can instead select one instance per node ("shared"), per cluster ("cluster")
+ * or per principal ("user"). */
 #ifndef UPSTREAM_UPSTREAM_H
 #define UPSTREAM_UPSTREAM_H
 
@@ -20,19 +21,22 @@ struct uv_loop_s;
 
 enum { SERVERS_WHY_MAX = 1024 };
 
-/* How much it matters to who reads the log. */
+/* Severity of a log message about an upstream. */
 enum servers_weight { SERVERS_INFO, SERVERS_NOTICE, SERVERS_WARNING };
 
+/* Callbacks from the upstream set to the gateway. Each receives arg as its first argument. */
 struct servers_ops {
 	void *arg;
 	void (*log)(void *arg, enum servers_weight weight, const char *text);
-	void (*changed)(void *arg, const char *list); /* "tools", "resources", "prompts" */
-	void (*updated)(void *arg, const char *uri);  /* of a resource */
-	/* Find out what other nodes know that it offers, for servers_learn(); and see to it that it
-	 * lives somewhere, if it has one process in the whole cluster. here: it does. Asked for
-	 * often. */
+	/* list is "tools", "resources" or "prompts" */
+	void (*changed)(void *arg, const char *list);
+	void (*updated)(void *arg, const char *uri);  /* a subscribed resource changed */
+	/* Called on every tick for each upstream. Look up the lists that other nodes have published
+	 * and pass them to upstream_import_lists(). For a cluster-wide upstream, also ensure that
+	 * it has an owner; placed_here is true if that is this node. */
 	void (*settle)(void *arg, struct provider *p, const char *name, bool here);
-	/* ... and this is what it offers, as it told this node. Borrowed. */
+	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
+	 * borrowed. */
 	void (*told)(void *arg, const char *name, json_t *lists);
 	int64_t (*now_us)(void *arg); /* a monotonic clock */
 };
@@ -40,38 +44,56 @@ struct servers_ops {
 /* Properties of the node that affect how the configuration file is interpreted. */
 struct servers_options {
 	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
-	const char *default_state; /* for entries without "state"; borrowed; NULL: "session" */
+	/* for entries without "state"; borrowed; NULL means "session" */
+	const char *default_state;
 };
 
 /* Return whether text is a valid value of an upstream's "state". */
 bool servers_is_state(const char *text);
 
-/* Read the file. Nothing runs yet but a guard, which ends what is left when this process is killed:
- * so do it before there is much memory. log: what is passed over. ST_INVALID, ST_NOMEM: why names
- * the file, the server and the rule. */
+/* Create the upstream set from the configuration file at path. Ignored entries and keys are
+ * reported through ops->log.
+ *
+ * No upstream is started yet, but this forks the guard process that kills leftover subprocesses if
+ * the node is killed, so call it while memory usage is low. Returns ST_INVALID for a configuration
+ * error, with the file, upstream and problem in reason, or ST_NOMEM. On success, free *ret with
+ * upstream_set_free(). */
 CHECKED enum status servers_open(const char *path, const struct servers_options *options,
                                  const struct servers_ops *ops, struct servers **ret,
                                  char why[SERVERS_WHY_MAX]);
-/* From now on they run on this loop, whose thread calls all that follows. */
+/* Attach the upstreams to an event loop and to the catalog that receives their entries. ops
+ * replaces the callbacks given to upstream_set_open(). From then on, use the set only on the loop's
+ * thread. */
 void servers_run_on(struct servers *all, struct uv_loop_s *loop, const struct servers_ops *ops,
                     struct catalog *into);
-/* Append what they tell clients at the beginning, behind what is there. */
+/* Append the upstreams' MCP "instructions" to b, for the gateway's initialize result. If there are
+ * several sources, each text gets a heading that names its upstream. */
 void servers_put_instructions(const struct servers *all, struct buf *b);
-/* Some ten times a second. */
+/* Run periodic upstream work: discovery, timeouts and configuration reload. Call about ten times
+ * per second. */
 void servers_tick(struct servers *all);
-/* What a server offers, as it told another node; NULL: nobody knows. Borrowed. */
+/* Update the catalog with the tool, resource and prompt lists that another node fetched from
+ * upstream p. lists is borrowed, or NULL if no node has published any. */
 void servers_learn(struct provider *p, json_t *lists);
-/* Was that asked for all of them? */
+/* Return whether every upstream's lists are either known or have been looked up in the cluster (see
+ * upstream_import_lists()). */
 bool servers_are_known(const struct servers *all);
-/* Return whether sessionless (2026-07-28) clients must be declined because an upstream keeps state
- * per session. If so, ret_why receives the error message for the client. */
+/* Return whether sessionless (2026-07-28) clients must be rejected because an upstream keeps state
+ * per session. If so, ret_reason receives the error message for the client. */
 bool servers_require_sessions(const struct servers *all, char ret_why[SERVERS_WHY_MAX]);
-/* This client wants to hear when a resource changes, or not any more. */
+/* Subscribe the client identified by key to updates of the resource uri, or unsubscribe it. Starts
+ * its upstream instance if necessary. An instance with several clients stays subscribed. Does
+ * nothing if no upstream provides uri. */
 void servers_watch(struct servers *all, const struct call_owner *c, const char *uri, bool wanted);
-/* What is measured of them; ret has room for all that there may be. Returns how many. */
+/* Fill ret with the statistics of up to UPSTREAMS_MAX configured upstreams. Returns the number of
+ * entries written. */
 size_t servers_figures(struct servers *all, struct upstream_figures ret[UPSTREAMS_MAX]);
-/* End all processes; nobody asks for anything any more. */
+/* Stop all upstream instances and close the HTTP pool. No calls may be in flight or be started
+ * afterward. */
 void servers_close(struct servers *all);
-void servers_free(struct servers *all); /* once the loop has ended; works on NULL */
+
+/* Free the upstream set and stop its guard process. If the set was started, call
+ * upstream_set_close() and let the event loop finish first. Accepts NULL. */
+void servers_free(struct servers *all);
 
 #endif

@@ -1,4 +1,4 @@
-/* Any bytes as a member's message about states: decoded, and given to a comparison under way. */
+/* Fuzz consistency check messages: decode the input and pass it to a check in progress. */
 #include <stdlib.h>
 
 #include "replica/consistency.h"
@@ -30,10 +30,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (m.type == AUDIT_REPORT && audit_round_report(r, "b@host", &m) == ST_OK) {
 		audit_round_judge(r);
 		if (r->majority || r->n_keys > AUDIT_KEYS_MAX)
-			abort(); /* one of two is none */
+			abort(); /* one report from two voters is not a majority */
 	}
 	if (m.type == AUDIT_OBJECTS && audit_round_objects(r, "b@host", &m) == ST_OK)
-		abort(); /* it has not reported */
+		abort(); /* objects must be rejected before the report */
 	audit_round_free(r);
 	return 0;
 }

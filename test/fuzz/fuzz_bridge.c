@@ -1,5 +1,5 @@
-/* A bridge between a client and nodes that say anything at any time: the client hears JSON, a
- * message a line, and it comes to an end. */
+/* Fuzz the stdio bridge with arbitrary client input, node responses and timing. The bridge must
+ * write only newline-delimited JSON to the client and must eventually terminate. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,8 @@ enum { TURNS_MAX = 10000 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* True: it is over. last: the exchange that was begun last. */
+/* Process all pending actions and store the ID of the latest HTTP request in *last. Returns true if
+ * the bridge has terminated. */
 static bool act(struct bridge *b, uint64_t *last)
 {
 	struct bridge_action a;
@@ -27,10 +28,10 @@ static bool act(struct bridge *b, uint64_t *last)
 		else if (a.type == BRIDGE_END)
 			return true;
 	}
-	abort(); /* it asks for ever */
+	abort(); /* the bridge produces actions endlessly */
 }
 
-/* What happens: a letter, then for some of them bytes up to the next 0xff. */
+/* Apply one input event: an opcode letter, followed by its arguments up to the next 0xff byte. */
 static void happen(struct bridge *b, int64_t *now_ms, uint64_t last, struct bytes_view event)
 {
 	static const unsigned codes[] = {200, 202, 400, 404, 405, 502, 503};
@@ -83,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		data += end == NULL ? len : len + 1;
 		size -= end == NULL ? len : len + 1;
 	}
-	/* Whatever it was: after its time it is over. */
+	/* In any state, the bridge must terminate in bounded time after the end of input. */
 	bridge_input_ended(b, now_ms, true);
 	for (int i = 0; i < TURNS_MAX && !over; i++) {
 		now_ms += bridge_tick_ms(b);

@@ -1,4 +1,4 @@
-/* Frames of the client channel, from both sides. */
+/* Fuzz the decoder for client channel frames, both requests and replies. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (client_frame_decode(data, len, &f) != ST_OK)
 		return 0;
 	assert(f.len <= len);
-	/* What is read is written the same. */
+	/* Encoding the decoded frame must reproduce the input. */
 	buf_init(&b, 4 + 2 * (size_t)CLIENT_FRAME_MAX);
 	client_frame_encode(&b, &f);
 	assert(buf_status(&b) == ST_OK && b.len == len && memcmp(b.base, data, len) == 0);

@@ -1,4 +1,4 @@
-/* Messages between members, and the identity file: decoded, or refused, never believed. */
+/* Fuzz the decoders for cluster messages and the identity file. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@ enum { FILE_MAX = 64 << 10 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Large enough to be uncomfortable on a stack. */
+/* The body of any cluster message. Allocated on the heap because of its size. */
 union body {
 	struct wire_heartbeat heartbeat;
 	struct wire_hello hello;
@@ -61,7 +61,7 @@ static void message(const uint8_t *data, size_t size)
 
 	assert(body != NULL);
 	if (wire_get_head(&c, &head) == ST_OK && get_body(&c, head.type, body) == ST_OK) {
-		/* A greeting of a later release may say more. */
+		/* A hello message from a newer release may have additional fields. */
 		assert(c.left == 0 || head.type == WIRE_HELLO);
 		assert(head.raft_id != 0);
 	}

@@ -1,4 +1,4 @@
-/* Frames of the control socket, from both sides. */
+/* Fuzz the decoders for control socket requests and replies. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* EPMD from both sides: requests of strangers to our server, answers of a strange server. */
+/* Fuzz both sides of the EPMD protocol: requests to the built-in server and responses from a remote
+ * server. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>

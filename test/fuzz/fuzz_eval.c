@@ -1,4 +1,5 @@
-/* Any text as a program, with small limits and a host that answers in every way. */
+/* Fuzz the Erlang expression evaluator, using small resource limits and a stub host that cycles
+ * through all possible call results. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
-/* The distribution handshake with a stranger who does not know the cookie: it may say what it
- * likes, on either side, and never gets to the end. */
+/* Fuzz the Erlang distribution handshake as both initiator and acceptor. The peer does not know the
+ * cookie, so no input may complete the handshake. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@ enum { OUT_MAX = 64 << 10 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Feed packets, each behind a 16-bit length, until the handshake gives up. */
+/* Feed packets with 16-bit length prefixes until the input ends or the handshake fails. */
 static void feed(struct handshake *h, const uint8_t *data, size_t size, struct buf *out)
 {
 	size_t at = 0;

@@ -1,4 +1,4 @@
-/* A connection of the HTTP server: the first byte says in which pieces the others arrive. */
+/* Fuzz an HTTP server connection. The first byte sets the read size for the rest of the input. */
 #include <assert.h>
 #include <stdint.h>
 
@@ -25,7 +25,8 @@ static void take_out(struct http_conn *c, int64_t now_us)
 		http_conn_sent(c, now_us, len);
 }
 
-/* Paths with an even length are refused at once, POST is answered in pieces. */
+/* Respond to all pending requests. If the path length is even, respond without accepting the body.
+ * Otherwise read the body first, and stream the response if the method is POST. */
 static void answer_all(struct http_conn *c, int64_t now_us)
 {
 	static const struct http_answer answer = {200, "text/plain", NULL, "yes\n", 4, 0, false};

@@ -1,5 +1,6 @@
-/* Flight recorders of up to three nodes, separated by bytes 255: whatever they hold, they are put
- * in order, every event once, and shown in all three ways. */
+/* Fuzz the incident timeline. The input holds the flight recorder files of up to three nodes,
+ * separated by 0xff bytes. Ordering must keep every event exactly once. The result is rendered as
+ * text, JSON and HTML. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>

@@ -1,5 +1,6 @@
-/* Frames of an authenticated peer: ticks, headers, fragments, control messages. The first byte
- * chooses how the bytes are cut into reads, which must not change what comes out. */
+/* Fuzz the distribution frames of an authenticated peer: ticks, headers, fragments and control
+ * messages. The first byte selects the header format and the read size. The read size must not
+ * affect the result. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@ enum { MEMORY_MAX = 8 << 20 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Take all whole messages out; false when the link must be closed. */
+/* Decode all complete messages. Returns false if the link must be closed. */
 static bool drain(struct link_in *in)
 {
 	const struct link_body *body;

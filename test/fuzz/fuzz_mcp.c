@@ -1,4 +1,4 @@
-/* What MCP clients send: messages, ids of events, and the records that nodes read back. */
+/* Fuzz the parsers for MCP messages, SSE event IDs, resume tokens and journal events. */
 #include <assert.h>
 #include <string.h>
 
@@ -26,7 +26,7 @@ static void read_message(const uint8_t *data, size_t size)
 	if (rpc_read(value, &m, &rule) == ST_OK && m.id != NULL)
 		rpc_put_result(&b, m.id, (struct bytes_view){(const uint8_t *)"{}", 2});
 	buf_close(&b);
-	/* Half of it is a schema for the other. */
+	/* Validate the input's "value" member against its "schema" member. */
 	if (schema_new(json_object_get(value, "schema"), &s, why) == ST_OK) {
 		if (json_object_get(value, "value") != NULL)
 			(void)schema_check(s, json_object_get(value, "value"), why);
@@ -64,7 +64,7 @@ static void read_record(const uint8_t *data, size_t size)
 	buf_close(&b);
 }
 
-/* What nobody sealed is refused, and what was sealed is refused with any byte changed. */
+/* Check that forged resume tokens, and valid tokens with a modified byte, are rejected. */
 static void read_place(const uint8_t *data, size_t size)
 {
 	static const uint8_t key[PLACE_KEY_BYTES] = {1};

@@ -1,5 +1,5 @@
-/* An MCP server that says anything at any time: it is told lines of JSON, and each request has an
- * end. */
+/* Fuzz the MCP client with arbitrary upstream output and timing. The client must send only
+ * newline-delimited JSON, and every request must complete unless the upstream fails. */
 #include <assert.h>
 #include <string.h>
 
@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct world {
 	struct mcp_client *c;
 	int64_t now_ms;
-	uint64_t waiting[REQUESTS_MAX]; /* requests without an end */
+	uint64_t waiting[REQUESTS_MAX]; /* IDs of requests that have not completed */
 	size_t n;
 	bool failed;
 };
@@ -25,7 +25,7 @@ static void end_request(struct world *w, uint64_t request)
 
 	while (i < w->n && w->waiting[i] != request)
 		i++;
-	assert(i < w->n); /* its end came once, and it was asked for */
+	assert(i < w->n); /* only a pending request may complete, and only once */
 	w->waiting[i] = w->waiting[--w->n];
 }
 
@@ -46,7 +46,8 @@ static void look(struct world *w)
 	}
 }
 
-/* A line begins with a letter for what we do, or is the server's. */
+/* Apply one input line. Its first letter selects a call ('c'), a cancellation ('x') or a clock tick
+ * ('t'). Any other line is output from the upstream. */
 static void happen(struct world *w, const char *line, size_t len)
 {
 	switch (line[0]) {

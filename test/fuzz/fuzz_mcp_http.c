@@ -1,5 +1,5 @@
-/* An MCP server behind a URL that answers anything at any time: it is asked by requests of HTTP,
- * never at another host, and each call has an end. */
+/* Fuzz the HTTP upstream transport with arbitrary responses and timing. It must send only
+ * well-formed requests, never contact another host, and report a call as lost at most once. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,11 +15,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct world {
 	struct mcp_http *h;
 	int64_t now_ms;
-	uint64_t open[OPEN_MAX]; /* exchanges, the newest last */
+	uint64_t open[OPEN_MAX]; /* IDs of open HTTP requests, oldest first */
 	size_t n;
-	uint64_t last;        /* of them all */
-	unsigned calls;       /* were made; their ids are behind 1 */
-	bool lost[CALLS_MAX]; /* ... and have no answer */
+	uint64_t last;        /* highest HTTP request ID seen */
+	unsigned calls;       /* number of calls sent; their IDs start at 2 */
+	bool lost[CALLS_MAX]; /* calls reported as lost, indexed by ID - 2 */
 	bool ended;
 };
 
@@ -62,7 +62,7 @@ static void look(struct world *w)
 	}
 }
 
-/* params: an object. id: 0: a notification. */
+/* Send a JSON-RPC request, or a notification if id is 0. params must be a JSON object. */
 static void say(struct world *w, const char *method, unsigned id, const char *params)
 {
 	char line[256];
@@ -76,7 +76,8 @@ static void say(struct world *w, const char *method, unsigned id, const char *pa
 	mcp_http_say(w->h, w->now_ms, line, strlen(line));
 }
 
-/* "200e LOCATION": the code, whether events follow, and where it is now; the session is s. */
+/* Deliver response headers described by text, such as "200eLOCATION": the status code, 'e' for an
+ * event stream, and the Location header. Even status codes carry the session ID "s". */
 static void answer_head(struct world *w, uint64_t exchange, const char *text)
 {
 	char *rest;
@@ -89,8 +90,9 @@ static void answer_head(struct world *w, uint64_t exchange, const char *text)
 	mcp_http_head(w->h, w->now_ms, exchange, &head);
 }
 
-/* A line begins with a letter for what happens; of exchanges, to the newest one, or in capitals to
- * the oldest. "|" is the end of a line. */
+/* Apply one input line, whose first letter selects the operation. Response operations apply to the
+ * newest open HTTP request in lowercase and to the oldest in uppercase. "|" represents a
+ * newline. */
 static void happen(struct world *w, char *line)
 {
 	static const char modern[] =

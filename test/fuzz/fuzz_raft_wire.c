@@ -1,5 +1,5 @@
-/* Messages of members' consensus modules: decoded, walked, copied, and encoded again. What was
- * decoded must come back as the same bytes. */
+/* Fuzz the Raft wire format: decode a message, iterate over its contents, copy them and encode the
+ * message again. The result must equal the input. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -18,7 +18,8 @@ static void same_bytes(const struct buf *b, const uint8_t *data, size_t size)
 	assert(b->len == size && memcmp(b->base, data, size) == 0);
 }
 
-/* What libraft leaves in a barrier is memory of no meaning: it is sent as zeros. */
+/* Return true if encoding preserves the entry's payload. libraft leaves the payload of a barrier
+ * uninitialized, so the encoder replaces it with zeros. */
 static bool is_plain(const struct wire_entry *entry)
 {
 	for (size_t i = 0; entry->type == RAFT_BARRIER && i < entry->len; i++) {
@@ -28,7 +29,8 @@ static bool is_plain(const struct wire_entry *entry)
 	return true;
 }
 
-/* False when the same bytes need not come back. */
+/* Encode a decoded AppendEntries message into b. Returns false if the result is allowed to differ
+ * from the input. */
 static bool walk_entries(struct wire *w, struct buf *b)
 {
 	struct raft_append_entries *a = &w->message.append_entries;
@@ -74,7 +76,7 @@ static bool copy_snapshot(struct wire *w, struct buf *b)
 	return true;
 }
 
-/* A configuration that passes must be one that libraft decodes. */
+/* Check that libraft can decode every configuration that passes validation. */
 static void check_configuration(const uint8_t *data, size_t size)
 {
 	struct raft_configuration conf;
@@ -93,7 +95,7 @@ static void check_configuration(const uint8_t *data, size_t size)
 	raft_free(buf.base);
 }
 
-/* Wants, pieces and complaints about chunks. */
+/* Round-trip the snapshot transfer messages: chunk requests, data blocks and corruption reports. */
 static void check_chunk(const uint8_t *data, size_t size)
 {
 	struct chunk_block block;

@@ -1,4 +1,4 @@
-/* Any bytes as what a member says of itself. */
+/* Fuzz the decoder for member status reports. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (report_decode(data, size, &r) != ST_OK)
 		return 0;
-	/* What is read is written the same, but for what a later release adds. */
+	/* Encoding must reproduce the input, except for trailing fields from a newer release. */
 	buf_init(&b, REPORT_BYTES_MAX);
 	report_encode(&r, &b);
 	assert(buf_status(&b) == ST_OK && b.len <= size && memcmp(b.base, data, b.len) == 0);

@@ -1,5 +1,6 @@
-/* A whole cluster module fed by strangers: any events, any bytes behind a plausible head. It may
- * refuse, alarm or stop; it must not crash, and must not serve on anybody's word alone. */
+/* Fuzz the whole cluster module with arbitrary events and messages. It may reject input, raise
+ * alarms or stop, but it must not crash, and peer messages alone must never allow it to serve
+ * requests. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -37,7 +38,8 @@ static struct cluster *room_new(bool empty)
 	return st == ST_OK ? c : NULL;
 }
 
-/* A head that gets past the door, for half of the inputs; the body is the stranger's. */
+/* Build a message from the fuzzed bytes. Half of the messages get a valid header, so that the body
+ * reaches its decoder. */
 static void message(struct buf *b, uint8_t how, const uint8_t *bytes, size_t len)
 {
 	const bool empty = how & 0x10;
@@ -81,7 +83,7 @@ static void one_event(struct cluster *c, struct cluster_event *ev, struct cursor
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct raft_view view = {0}; /* consensus never starts: nobody may be served */
+	const struct raft_view view = {0}; /* Raft never starts, so the node must not serve */
 	struct cursor in = cursor_of(data, size);
 	struct cluster *c = room_new(size > 0 && data[0] & 0x80);
 	struct cluster_event ev = {.now_us = 1, .raft = &view, .epoch = 1, .random = 3};

@@ -1,6 +1,5 @@
-/* Any bytes as the frames of an authenticated peer, down to the services behind them: pings,
- * calls, monitors, links, and calls that end while others go on. The first byte chooses the form
- * and the size of the cuts. */
+/* Fuzz the distribution services through the frames of an authenticated peer: pings, monitors,
+ * links and overlapping calls. The first byte selects the protocol options and the read size. */
 #include <stdlib.h>
 
 #include "base/arena.h"

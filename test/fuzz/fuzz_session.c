@@ -1,8 +1,8 @@
-/* The replicated state machine: commands that a peer forwards, and backups from an operator.
+/* Fuzz the store with forwarded commands and backup files.
  *
- * The input is a sequence of commands, each behind a 16-bit length; they are applied whatever
- * they are. The state that results must survive a backup, and the input itself, taken as a
- * backup, must be restored whole or not at all. */
+ * The input is a sequence of commands with 16-bit length prefixes, which are applied even if they
+ * are invalid. The resulting state must survive a backup and restore. The input is then treated as
+ * a backup file, which must be restored completely or not at all. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>

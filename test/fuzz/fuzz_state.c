@@ -1,10 +1,12 @@
-/* The state machine: manifests and chunks from disks and members, and commands.
+/* Fuzz the store's snapshot decoders and commands. The first byte selects the input type.
  *
- * The first byte says what the rest is. 0: a manifest, whose checksum is set right first; what
- * is read is written and read again. 1: a chunk, behind two bytes with its number; a chunk that
- * is taken must be the same after it was written and read again, and one that is not must leave
- * nothing. 2: commands to a store, each behind a 16-bit length; the state must survive an image,
- * and its digests a recount. */
+ * 0: A manifest. Its checksum is corrected first. If it decodes, it must survive a round trip.
+ *
+ * 1: A 16-bit chunk number and a chunk. An accepted chunk must survive a round trip, and a rejected
+ * one must leave the store empty.
+ *
+ * 2: Commands with 16-bit length prefixes. The resulting state must survive a snapshot, and its
+ * digests must match recomputed ones. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -136,7 +138,7 @@ static void read_chunk(const uint8_t *data, size_t size)
 	store_free(s);
 }
 
-/* The whole state as an image, and as another store. */
+/* Take a snapshot of the store, load it into a new store and compare the digests. */
 static void survive_image(struct store *s)
 {
 	struct manifest *m = malloc(sizeof *m);

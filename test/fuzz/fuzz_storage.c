@@ -1,5 +1,5 @@
-/* What lies on a disk: metadata and its seals, open segments, descriptions of snapshots, the mark
- * of what is committed. The first byte chooses the decoder. */
+/* Fuzz the on-disk formats: open segments, Raft metadata and its checksum files, snapshot metadata
+ * and the commit checkpoint. The first byte selects the decoder. */
 #include <assert.h>
 #include <stdint.h>
 #include <string.h>
@@ -20,7 +20,7 @@ static void fuzz_segment(const struct crc *c, const uint8_t *data, size_t size)
 	assert(!scan.later || (scan.later_at >= scan.good && scan.later_at < size));
 }
 
-/* What decodes is what was encoded. */
+/* Check that decoding and encoding a metadata checksum file reproduces the input. */
 static void fuzz_seal(const struct crc *c, const uint8_t *data, size_t size)
 {
 	uint8_t again[SEAL_BYTES];

@@ -1,4 +1,5 @@
-/* External terms from strangers: what decodes also prints, and encodes to the same term again. */
+/* Fuzz the Erlang external term format. Every decoded term must be printable and must survive a
+ * round trip through the encoder. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* vm.args as somebody typed it. */
+/* Fuzz the vm.args parser. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>

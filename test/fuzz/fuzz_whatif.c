@@ -1,4 +1,5 @@
-/* The words of a cut: whatever they are, they are understood or refused with a reason. */
+/* Fuzz the parser for what-if partition descriptions. Rejected input must produce an error
+ * message. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdio.h>

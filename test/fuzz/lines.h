@@ -8,7 +8,7 @@
 
 #include "base/cursor.h"
 
-/* What leaves is JSON, an object a line. */
+/* Assert that text consists of newline-terminated lines that each hold one JSON object. */
 static inline void check_lines(struct bytes_view text)
 {
 	while (text.len > 0) {

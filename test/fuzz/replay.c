@@ -1,5 +1,5 @@
-/* Stands in for libFuzzer where there is none: feeds a target each file of its corpus once, so
- * that every build replays what fuzzing has found. */
+/* Driver for builds without libFuzzer. It runs the fuzz target once on each corpus file, so that
+ * every build uses the corpus as a regression test. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdint.h>
@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The target, in fuzz_NAME.c. */
+/* The fuzz target, defined in fuzz_NAME.c. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { INPUT_MAX = 1 << 20 /* a seed is small; more is a mistake */ };
+enum { INPUT_MAX = 1 << 20 /* bytes; corpus files should be much smaller */ };
 
 static int replay_file(const char *path)
 {
@@ -29,7 +29,7 @@ static int replay_file(const char *path)
 	}
 	size = fread(bytes, 1, INPUT_MAX, file);
 	fclose(file);
-	/* Exactly as large as the input, so that the sanitizer sees a read past its end. */
+	/* Shrink the buffer to the input size, so that the sanitizer detects reads past the end. */
 	if (size > 0) {
 		uint8_t *exact = realloc(bytes, size);
 		bytes = exact != NULL ? exact : bytes;

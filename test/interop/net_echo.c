@@ -1,11 +1,12 @@
-/* A bare node for tests between processes: links, EPMD and services, and nothing behind them.
+/* Minimal Erlang distribution node for multi-process tests. It runs only links, EPMD and the
+ * distribution services.
  *
  *     net_echo NAME COOKIE EPMD_PORT LISTEN_MIN LISTEN_MAX [MEMBER ...]
  *
- * Prints one line an event. Answers calls of its module net_echo: echo(X), fail(Reason),
+ * It prints one line per event and serves RPCs to the module net_echo: echo(X), fail(Reason),
  * throw(Reason), exit(Reason), never(), ping(Node), names(Host), rpc(Node, M, F, Args),
- * flood(Member, Megabytes), latency(), links(), stop(). Pings its members over the urgent
- * class each 10 ms and remembers the longest round trip. */
+ * flood(Member, Megabytes), latency(), links() and stop(). It pings each member every 10 ms in the
+ * urgent traffic class and records the maximum round-trip time. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,12 +26,12 @@ struct echo {
 	uv_signal_t term;
 	struct net *net;
 	struct net_config config;
-	uint64_t longest_us; /* round trip since it was last asked for */
+	uint64_t longest_us; /* maximum round-trip time since the last latency() call */
 	uint64_t pongs;
-	uint64_t flooded; /* bytes of bulk that came */
+	uint64_t flooded; /* bulk traffic received */
 };
 
-/* One answer that comes later. */
+/* An RPC whose reply is sent when an asynchronous operation completes. */
 struct later {
 	struct echo *echo;
 	uint64_t call;
@@ -79,7 +80,8 @@ static void trace(void *arg, const char *text)
 	say("trace %s", text);
 }
 
-/* 'p' time: a ping, answered 'q' time; 'b': bulk. */
+/* Handle a message from a member. The first byte is 'p' for a ping with a timestamp, 'q' for the
+ * reply that echoes the timestamp, or 'b' for bulk data. */
 static void member_message(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
                            size_t len)
 {
@@ -118,7 +120,7 @@ static void ping_members(uv_timer_t *timer)
 		ping[1 + i] = (uint8_t)(now >> (56 - 8 * i));
 	for (size_t i = 0; i < e->config.n_members; i++) {
 		if (net_send(e->net, e->config.members[i], NET_URGENT, ping, sizeof ping) != ST_OK)
-			continue; /* not connected: nothing to measure */
+			continue; /* the member is not connected */
 	}
 }
 

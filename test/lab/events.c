@@ -1,10 +1,9 @@
-/* A node with one path more, which shows what frontend/ is for: event streams of the replicated
- * sessions that any node goes on with.
+/* Test routes that expose the event streams of replicated sessions, which any node can resume.
  *
- *   GET  /events/SESSION/STREAM   the events behind Last-Event-ID, and all that come, as they come
- *   POST /events/SESSION/STREAM   append the body as an event; answered with its number
+ *   GET  /events/SESSION/STREAM   stream existing and new events after Last-Event-ID
+ *   POST /events/SESSION/STREAM   append the body as an event and return its number
  *
- * Linked instead of frontend/routes.c. */
+ * This file is linked in place of the node's normal route table. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +22,7 @@ static void answer(struct frontend *f, uint64_t connection, unsigned code, const
 	frontend_answer(f, connection, &a);
 }
 
-/* SESSION/STREAM behind the route's path. */
+/* Parse SESSION/STREAM after the route prefix. Returns false if the path is malformed. */
 static bool take_place(const struct http_text *path, struct frontend_place *ret)
 {
 	const char *at = path->at + PATH_LEN;
@@ -39,13 +38,13 @@ static bool take_place(const struct http_text *path, struct frontend_place *ret)
 	return ret->stream > 0;
 }
 
-/* --- Reading ------------------------------------------------------------------------------ */
+/* --- Reading --------------------------------------------------------------------------------- */
 
 struct reader {
 	struct frontend_client client;
 	struct frontend_ask ask;
 	struct frontend_place place;
-	bool begun; /* the head of the answer is out */
+	bool begun; /* the response headers have been sent */
 };
 
 static void go_on(struct frontend_client *c)
@@ -115,7 +114,7 @@ static void on_events(struct frontend_ask *a, const struct port_reply *reply)
 	if (!r->begun)
 		frontend_begin(r->client.frontend, r->client.connection, &head);
 	r->begun = true;
-	/* Else drained() goes on. */
+	/* If the send buffer is full, the drain callback resumes reading. */
 	if (frontend_write(r->client.frontend, r->client.connection, text.base, text.len))
 		go_on(&r->client);
 	buf_close(&text);
@@ -144,7 +143,7 @@ static void get(struct frontend *f, uint64_t connection, const struct http_reque
 	go_on(&r->client);
 }
 
-/* --- Writing ------------------------------------------------------------------------------ */
+/* --- Writing --------------------------------------------------------------------------------- */
 
 struct writer {
 	struct frontend *frontend;

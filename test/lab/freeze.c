@@ -1,5 +1,5 @@
-/* Stops one thread of a process, as a loop that hangs: freeze TID. Says "frozen", and lets it go on
- * when its standard input ends. */
+/* Suspend one thread of a process to simulate a stalled event loop. Usage: freeze TID. Prints
+ * "frozen" once the thread has stopped, and resumes the thread when standard input is closed. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ptrace.h>

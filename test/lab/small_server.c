@@ -1,6 +1,6 @@
-/* The smallest MCP server on standard input and output, of which a thousand may run: it has one
- * tool, and says how often that was called. It reads no JSON, but finds what it needs in the lines
- * that erlmcp writes. */
+/* Minimal stdio MCP server, small enough to run a thousand instances. Its only tool returns the
+ * number of times it has been called. Instead of parsing JSON, it searches for substrings in the
+ * lines that erlmcp writes. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

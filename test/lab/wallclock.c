@@ -1,5 +1,5 @@
-/* Preloaded into a node: its wall clock is off by the seconds that a file says, which may change at
- * any time. All other clocks are as they are.
+/* Preload library that offsets a node's wall clock by the number of seconds stored in a file. The
+ * file may change at any time. Other clocks are not affected.
  *
  *     LD_PRELOAD=libwallclock.so WALLCLOCK=FILE erlmcp foreground */
 #include <fcntl.h>

@@ -1,27 +1,32 @@
-/* A cable for the lab: carries Ethernet frames between the network namespaces of the hosts, and
- * spoils them on request, each direction of each pair for itself.
+/* Network emulator for the lab. It forwards Ethernet frames between the hosts' network namespaces
+ * and injects faults independently in each direction of each pair.
  *
  *   host 1 eth0 (TAP) ──┐                    ┌── eth0 (TAP) host 2
  *                       ├── wire: 1>2 1>3 .. ┤
  *   host 3 eth0 (TAP) ──┘   2>1 2>3 3>1 3>2  └── eth0 (TAP) observer
  *
- * The kernel's netem is not available everywhere and draws its own dice; here all decisions come
- * from a seed: what happens to the n-th frame of a direction depends on the seed and on n alone.
+ * The kernel's netem is not available everywhere and uses its own randomness. Here, the random
+ * decisions for the n-th frame in a direction depend only on the seed and n.
  *
- * Usage: wire SEED NETNS_FILE... Port n is the n-th file (from 1); its device is eth0, and frames
- * for it carry the address 02:00:0a:4d:00:n. Commands come on standard input, each is answered
- * by one line; the end of the input ends the program, and the devices with it:
- *   cut FROM TO                    frames vanish, also those under way
- *   join FROM TO                   and pass again
+ * Usage: wire SEED NETNS_FILE...
+ *
+ * Port n, counted from 1, is the device eth0 in the n-th namespace and has the MAC address
+ * 02:00:0a:4d:00:n. The program reads commands from standard input and prints one line for each. It
+ * exits at the end of input, which removes the devices.
+ *
+ *   cut FROM TO
+ *       Drop all frames, including those in flight.
+ *   join FROM TO
+ *       Forward frames again.
  *   shape FROM TO LOSS DELAY JITTER DUPLICATE REORDER
- *                                  probabilities in millionths, times in microseconds; the delay
- *                                  of a frame is DELAY plus 0..JITTER. Frames stay in order but
- *                                  for those that REORDER picks: later ones overtake them
- *   rate FROM TO KBIT QUEUE        the direction carries KBIT thousand bits a second; frames wait
- *                                  in a queue of QUEUE bytes, what does not fit is lost. KBIT 0:
- *                                  as much as comes
- *   count FROM TO                  passed, lost, cut, duplicated, reordered; bytes that passed
- */
+ *       Probabilities are in parts per million and times in microseconds. Each frame is
+ *       delayed by DELAY plus 0..JITTER. Only frames selected by REORDER can be overtaken.
+ *   rate FROM TO KBIT QUEUE
+ *       Limit the bandwidth to KBIT kbit/s, or remove the limit if KBIT is 0. Frames wait in
+ *       a queue of QUEUE bytes and are dropped if it is full.
+ *   count FROM TO
+ *       Print the numbers of delivered, lost, blocked, duplicated and reordered frames, and
+ *       the number of bytes delivered. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -42,39 +47,39 @@
 
 enum {
 	PORTS_MAX = 16,        /* hosts and the observer */
-	FRAME_MAX = 2048,      /* MTU 1500 and headers; no offloads on these devices */
-	WAITING_MAX = 32768,   /* frames under way: 20 ms of a saturated link, many times over */
-	BURST_MAX = 64,        /* frames read from one port before the others get their turn */
-	COMMAND_MAX = 256,     /* one command */
-	MILLION = 1000000,     /* probabilities are millionths */
-	REORDER_MIN_US = 2000, /* a reordered frame is held back at least this long */
+	FRAME_MAX = 2048,      /* MTU of 1500 plus headers; the devices do not use offloading */
+	WAITING_MAX = 32768,   /* frames; far more than a saturated link carries in 20 ms */
+	BURST_MAX = 64,        /* frames read from one port before polling the others */
+	COMMAND_MAX = 256,     /* maximum command length in bytes */
+	MILLION = 1000000,     /* probabilities are in parts per million (ppm) */
+	REORDER_MIN_US = 2000, /* minimum extra delay of a reordered frame */
 	NS_PER_US = 1000,
 };
 
-/* One direction between two ports. */
+/* Fault settings and counters for the traffic from one port to another. */
 struct direction {
-	bool cut;              /* frames vanish */
-	uint32_t loss;         /* probabilities in millionths */
-	uint32_t duplicate;    /* ... of a second copy */
-	uint32_t reorder;      /* ... of being overtaken */
+	bool cut;              /* drop all frames */
+	uint32_t loss;         /* probability of dropping a frame, in ppm */
+	uint32_t duplicate;    /* probability of duplicating a frame, in ppm */
+	uint32_t reorder;      /* probability of reordering a frame, in ppm */
 	int64_t delay_us;      /* fixed part of the delay */
-	int64_t jitter_us;     /* random part: 0..jitter */
-	int64_t last_due_ns;   /* keeps frames in order */
-	int64_t kbit;          /* thousand bits a second; 0: no bound */
-	int64_t queue_max;     /* bytes that wait for the line */
-	int64_t line_free_ns;  /* when the line has sent what waits for it */
-	struct prng dice;      /* from the seed and the two ports */
-	uint64_t n_passed;     /* handed to the receiver */
-	uint64_t n_lost;       /* by loss, or a receiver that takes none */
-	uint64_t n_cut;        /* by a cut */
-	uint64_t n_duplicated; /* second copies */
-	uint64_t n_reordered;  /* held back */
-	uint64_t n_bytes;      /* of the frames that passed */
+	int64_t jitter_us;     /* maximum random extra delay */
+	int64_t last_due_ns;   /* latest delivery time, used to keep frames in order */
+	int64_t kbit;          /* bandwidth in kbit/s, or 0 for unlimited */
+	int64_t queue_max;     /* transmit queue capacity in bytes */
+	int64_t line_free_ns;  /* time at which the transmit queue will be empty */
+	struct prng dice;      /* seeded from the global seed and both port numbers */
+	uint64_t n_passed;     /* frames written to the receiving device */
+	uint64_t n_lost;       /* frames dropped by random loss, overflow or write errors */
+	uint64_t n_cut;        /* frames dropped while blocked */
+	uint64_t n_duplicated; /* extra copies created */
+	uint64_t n_reordered;  /* frames delayed for reordering */
+	uint64_t n_bytes;      /* bytes delivered */
 };
 
 struct frame {
-	int64_t due_ns;    /* when it arrives */
-	uint64_t sequence; /* keeps frames of one instant in order */
+	int64_t due_ns;    /* delivery time */
+	uint64_t sequence; /* orders frames with the same delivery time */
 	int from;
 	int to;
 	size_t len;
@@ -84,13 +89,13 @@ struct frame {
 struct wire {
 	int ports[PORTS_MAX]; /* TAP descriptors */
 	int n_ports;
-	int timer; /* next frame due */
+	int timer; /* timerfd that fires when the next frame is due */
 	int epoll;
-	uint64_t sequence; /* of the next frame */
+	uint64_t sequence; /* sequence number of the next frame */
 	struct direction directions[PORTS_MAX][PORTS_MAX];
-	struct frame *waiting[WAITING_MAX]; /* a heap: the next one due is first */
+	struct frame *waiting[WAITING_MAX]; /* min-heap ordered by delivery time */
 	size_t n_waiting;
-	char line[COMMAND_MAX]; /* command that is not complete yet */
+	char line[COMMAND_MAX]; /* partially read command */
 	size_t line_len;
 };
 
@@ -107,7 +112,7 @@ static bool is_before(const struct frame *a, const struct frame *b)
 	return a->due_ns != b->due_ns ? a->due_ns < b->due_ns : a->sequence < b->sequence;
 }
 
-/* Takes the frame. */
+/* Add a frame to the heap, which takes ownership of it. */
 static void heap_push(struct wire *w, struct frame *f)
 {
 	size_t at = w->n_waiting++;
@@ -186,13 +191,15 @@ static bool happens(struct direction *d, uint32_t millionths)
 	return prng_range(&d->dice, 1, MILLION) <= millionths;
 }
 
-/* A byte takes 8 bits; at one thousand bits a second each takes a million nanoseconds. */
+/* Return the time needed to transmit the bytes. At 1 kbit/s, one bit takes a million
+ * nanoseconds. */
 static int64_t line_ns(const struct direction *d, int64_t bytes)
 {
 	return bytes * 8 * MILLION / d->kbit;
 }
 
-/* When the line has sent a frame that enters now; -1: the queue before it is full. */
+/* Add len bytes to the transmit queue. Returns the time at which their transmission completes, or
+ * -1 if the queue is full. */
 static int64_t sent_at(struct direction *d, size_t len)
 {
 	int64_t now = now_ns();
@@ -207,7 +214,7 @@ static int64_t sent_at(struct direction *d, size_t len)
 	return d->line_free_ns;
 }
 
-/* When a frame that the line has sent arrives. */
+/* Choose the delivery time of a frame sent at sent_ns, applying delay, jitter and reordering. */
 static int64_t due_at(struct direction *d, int64_t sent_ns)
 {
 	int64_t due = sent_ns + d->delay_us * NS_PER_US;
@@ -263,7 +270,8 @@ static void enter_copies(struct wire *w, int from, int to, const uint8_t *bytes,
 	}
 }
 
-/* Port that a frame is for: its last address byte; 0 for a group address, -1 for a stranger's. */
+/* Return a frame's destination port, which is the last byte of its MAC address. Returns 0 for a
+ * multicast or broadcast address and -1 for an unknown address. */
 static int port_of(const struct wire *w, const uint8_t *frame)
 {
 	static const uint8_t prefix[] = {0x02, 0x00, 0x0a, 0x4d, 0x00};
@@ -292,7 +300,7 @@ static void read_port(struct wire *w, int from)
 	for (int i = 0; i < BURST_MAX; i++) {
 		ssize_t n = read(w->ports[from], frame, sizeof frame);
 
-		if (n < 14) /* nothing (more), or shorter than an Ethernet header */
+		if (n < 14) /* no more frames, or shorter than an Ethernet header */
 			return;
 		switch_frame(w, from, frame, (size_t)n);
 	}
@@ -307,7 +315,7 @@ static void shape(struct direction *d, const long long v[5])
 	d->reorder = (uint32_t)v[4];
 }
 
-/* One command; the text of the answer goes to standard output. */
+/* Execute one command and print the reply to standard output. */
 static void command(struct wire *w, const char *line)
 {
 	char verb[16];
@@ -344,7 +352,7 @@ static void command(struct wire *w, const char *line)
 	printf("ok\n");
 }
 
-/* Read commands; false at the end of the input. */
+/* Read and execute the available commands. Returns false at the end of input. */
 static bool read_commands(struct wire *w)
 {
 	char bytes[4096];
@@ -398,7 +406,8 @@ static void run(struct wire *w)
 	}
 }
 
-/* The device eth0 in a network namespace; exits with the reason when it cannot be had. */
+/* Create the TAP device eth0 in a network namespace and return its descriptor. On failure, print an
+ * error and exit. */
 static int open_port(const char *netns)
 {
 	struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI, .ifr_name = "eth0"};

@@ -1,10 +1,11 @@
-/* A writer to be killed: one to three consensus modules on real directories, in one process.
+/* Write workload for crash tests. It runs one to three consensus modules on real directories in a
+ * single process.
  *
- *	writer DIRECTORY NODES FIRST COUNT
+ *     writer DIRECTORY NODES FIRST COUNT
  *
- * Says what is there ("has N", once a number), the term of its leader ("term T"), and then each of
- * COUNT new numbers when it is acknowledged ("ok N"). Exits with 0; with 2 when it cannot start,
- *with 3 when a disk failed; both after a line that says why. */
+ * It prints "has N" for each session already stored, "term T" for the leader's term, and "ok N" as
+ * each of COUNT new sessions is acknowledged. The exit status is 0 on success, 2 if startup fails
+ * and 3 if a disk fails. The reason for a failure is printed before exiting. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +16,8 @@ enum { DEPTH = 4, NUMBERS_MAX = 4000, TURNS_MAX = 30000, CANNOT_START = 2, DISK_
 
 static unsigned settled;
 
-/* Who lost the lead, as after a pause of the machine, does not know: nothing is promised. */
+/* Count a completed proposal, and acknowledge it only if it committed. After a loss of leadership,
+ * for example because the machine stalled, the outcome is unknown. */
 static void settle(struct disk_node *node, uint64_t tag, enum status st)
 {
 	(void)node;
@@ -24,7 +26,7 @@ static void settle(struct disk_node *node, uint64_t tag, enum status st)
 	settled++;
 }
 
-/* One turn; false when a disk failed. */
+/* Run one event loop iteration. Returns false if a disk has failed. */
 static bool turn(struct disk_group *g)
 {
 	unsigned i;
@@ -59,13 +61,15 @@ static void show(struct disk_group *g)
 		if (disk_node_has(leader, i))
 			printf("has %u\n", i);
 	}
-	/* Who is killed on the way has not told all that is there. */
+	/* The term is printed last. If it is missing, the process was killed and the list above may
+	 * be incomplete. */
 	printf("term %llu\n", (unsigned long long)view.term);
 	for (i = 0; i < g->n; i++)
 		g->nodes[i].proposed = settle;
 }
 
-/* Send what may be under way, from this number on, to whoever leads; how many were sent. */
+/* Propose up to count sessions to the current leader, numbered consecutively starting at `from`.
+ * Stores the number proposed in *ret_sent. Returns false on an unexpected error. */
 static bool propose(struct disk_group *g, unsigned from, unsigned count, unsigned *ret_sent)
 {
 	const int at = disk_group_leader(g);
@@ -80,7 +84,8 @@ static bool propose(struct disk_group *g, unsigned from, unsigned count, unsigne
 	if (at >= 0)
 		consensus_flush(g->nodes[at].consensus);
 	*ret_sent = sent;
-	/* No space: nothing is allocated ahead; why, the backend tells when it tries again. */
+	/* ST_NO_SPACE means that no log space is preallocated. The storage backend reports the
+	 * cause when it retries. */
 	return st == ST_OK || st == ST_NOT_LEADER || st == ST_NO_SPACE;
 }
 
@@ -128,6 +133,6 @@ int main(int argc, char **argv)
 			return CANNOT_START;
 		}
 	}
-	/* Like a process that is killed: nothing is tidied up. */
+	/* Exit without cleanup, as a killed process would. */
 	exit(run(&g, number(argv[3]), number(argv[4])));
 }

@@ -1,4 +1,5 @@
-/* Reads what schemas.mjs prints, and says where we do not think as ajv does. */
+/* Differential test of the JSON Schema validator. It reads the cases that schemas.mjs prints and
+ * reports every result that differs from ajv's. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
-/* The disk in memory: what fails, what rots, and what the next process is told of it. */
+/* Tests for the simulated disk: injected I/O errors and corruption, and their effect after a
+ * restart. */
 #include <string.h>
 
 #include "sim/environment/disk.h"
@@ -33,7 +34,7 @@ static void closed(struct raft_io *io)
 	(void)io;
 }
 
-/* One write of n entries of one byte each. */
+/* Append n one-byte entries in a single write. */
 static void append(unsigned n)
 {
 	static uint8_t byte = 7;
@@ -65,7 +66,8 @@ static void end(void)
 	disk_close(&disk);
 }
 
-/* What the next process finds: libraft's code, and how many entries. */
+/* Reopen the disk and load the log, as after a restart. Returns the libraft error code and stores
+ * the number of entries in *n. */
 static int load(size_t *n)
 {
 	struct raft_snapshot *snapshot;
@@ -137,7 +139,7 @@ TEST(the_last_write_of_an_open_segment_does_not_rot)
 	append(2);
 	assert_null(disk_rot(&disk, DISK_ENTRY, 3));
 	assert_int_equal(load(&n), 0);
-	/* A process that starts closes the segments it finds. */
+	/* Loading the log closed the open segment, so the entry can now be corrupted. */
 	assert_string_equal(disk_rot(&disk, DISK_ENTRY, 3), "closed segment");
 	assert_int_equal(load(&n), RAFT_CORRUPT);
 	end();

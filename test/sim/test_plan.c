@@ -1,11 +1,11 @@
-/* Schedules: made from seeds, printed, read back. */
+/* Tests for generating, printing and parsing the simulator's fault plans. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "sim/plan.h"
 #include "testing.h"
 
-/* What stands in the gaps of a structure is nobody's business. */
+/* Compare field by field, because struct padding may differ. */
 static void assert_same(const struct plan *x, const struct plan *y)
 {
 	assert_true(x->seed == y->seed && x->nodes == y->nodes && x->standbys == y->standbys &&

@@ -22,7 +22,7 @@ static void path_of(const char *dir, const char *name, char ret[512])
 	snprintf(ret, 512, "%.300s/%.100s", dir, name);
 }
 
-/* False: it is gone, or has another name by now. */
+/* Read the file f->name from dir. Returns false if it has been deleted or renamed. */
 static bool take_file(struct image_file *f, const char *dir)
 {
 	struct stat info;
@@ -57,7 +57,7 @@ void image_take(struct image *image, const char *dir)
 	while ((entry = readdir(d)) != NULL) {
 		struct image_file *f = &image->files[image->n];
 
-		/* The chunks of the state have a directory of their own. */
+		/* Skip subdirectories, such as the one that holds the snapshot chunks. */
 		if (entry->d_name[0] == '.' || entry->d_type == DT_DIR)
 			continue;
 		assert(image->n < IMAGE_FILES_MAX);
@@ -66,7 +66,7 @@ void image_take(struct image *image, const char *dir)
 			image->n++;
 			continue;
 		}
-		/* The node still works there: look anew. */
+		/* A running node changed the directory, so restart the scan. */
 		image_free(image);
 		rewinddir(d);
 	}
@@ -177,7 +177,8 @@ static void closed(struct raft_io *io)
 	(void)io;
 }
 
-/* With term 0: load. Otherwise store term and vote. */
+/* Open the storage in dir. Load the log if ret->term is 0; otherwise persist ret->term and
+ * ret->vote. */
 static void with_storage(const char *dir, size_t digest_n, struct loaded_log *ret)
 {
 	struct raft_snapshot *snapshot = NULL;

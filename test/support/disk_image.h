@@ -1,5 +1,5 @@
-/* The files of a log's directory in memory, to be damaged and written back; and what the real
- * storage backend makes of them. */
+/* Helpers for corruption tests: copy a Raft log directory into memory, modify it, write it back and
+ * load it with the real storage backend. */
 #ifndef SUPPORT_DISK_IMAGE_H
 #define SUPPORT_DISK_IMAGE_H
 
@@ -8,38 +8,47 @@
 
 enum { IMAGE_FILES_MAX = 32, IMAGE_NAME_MAX = 80 };
 
+/* In-memory copy of one file in a Raft log directory. */
 struct image_file {
 	char name[IMAGE_NAME_MAX];
-	uint8_t *bytes; /* up to the last one that is not zero, with room for more */
-	size_t used;    /* those */
-	size_t size;    /* of the file */
+	uint8_t *bytes; /* contents without trailing zeros, plus spare capacity */
+	size_t used;    /* length of the contents in bytes[] */
+	size_t size;    /* file size, including trailing zeros */
 };
 
+/* In-memory copy of the files in a Raft log directory. */
 struct image {
 	struct image_file files[IMAGE_FILES_MAX];
 	size_t n;
 };
 
-/* What a storage gave back. */
+/* The result of loading a Raft log directory with log_load(). */
 struct loaded_log {
-	int rv; /* libraft's code */
+	int rv; /* libraft error code, or 0 on success */
 	uint64_t term;
 	uint64_t vote;
-	size_t n;        /* entries */
-	uint32_t digest; /* of the terms and bytes of the first digest_n entries */
+	size_t n;        /* number of entries loaded */
+	uint32_t digest; /* hash of the terms and payloads of the first digest_n entries */
 	char why[300];
 };
 
+/* Read the files in dir into image, skipping subdirectories and hidden files. Release the image
+ * with dir_image_free(). */
 void image_take(struct image *image, const char *dir);
+
+/* Free the file contents and leave the image empty. */
 void image_free(struct image *image);
-/* Make the directory hold exactly this. */
+/* Replace all files in dir with the files in the image. */
 void image_put(const struct image *image, const char *dir);
-/* The last file, by name, that begins and ends with these; fails when there is none. */
+/* Return the file whose name has the given prefix and suffix, or the lexicographically last one if
+ * several match. Aborts if none matches. */
 struct image_file *image_find(struct image *image, const char *prefix, const char *suffix);
 
-/* Initialize a storage on the directory and load it. */
+/* Load the Raft log in dir with the real storage backend, and store the result in *ret. The digest
+ * covers the first digest_n entries. */
 void log_load(const char *dir, size_t digest_n, struct loaded_log *ret);
-/* Store a term, then a vote unless it is 0: one write of metadata each. */
+/* Persist a Raft term in dir, followed by a vote unless vote is 0. Each is a separate metadata
+ * write. Aborts on failure. */
 void log_vote(const char *dir, uint64_t term, uint64_t vote);
 
 #endif

@@ -247,7 +247,7 @@ enum status disk_node_create(struct disk_node *node, uint32_t number, uint64_t t
 {
 	const struct session_id id = id_of(number);
 	const struct session_attrs attrs = {.info = (const uint8_t *)"on disk", .info_len = 7};
-	/* Numbers are never used twice: no need to tell retries apart. */
+	/* Session numbers are never reused, so retries need not be distinguished. */
 	const struct command_head head = {.origin = {node->id, number}, .now_ms = 1};
 	uint8_t *proposed;
 	struct buf b;

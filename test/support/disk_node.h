@@ -1,4 +1,5 @@
-/* One consensus module on a real disk, driven by a libuv loop of its own test. */
+/* Test fixture that runs consensus modules on real storage, driven by a libuv loop that the test
+ * owns. */
 #ifndef SUPPORT_DISK_NODE_H
 #define SUPPORT_DISK_NODE_H
 
@@ -12,6 +13,7 @@
 
 enum { DISK_NODES_MAX = 3, DISK_DIR_MAX = 128 };
 
+/* A test node: one consensus module with its store and on-disk storage. */
 struct disk_node {
 	struct disk_group *group;
 	unsigned at;
@@ -28,6 +30,7 @@ struct disk_node {
 	void *arg;
 };
 
+/* A Raft message queued for delivery. from and to are node indexes. */
 struct disk_letter {
 	struct disk_letter *next;
 	unsigned from;
@@ -36,9 +39,10 @@ struct disk_letter {
 	uint8_t bytes[];
 };
 
+/* A Raft cluster whose nodes share one event loop and an in-memory message queue. */
 struct disk_group {
 	uv_loop_t loop;
-	uv_timer_t timer; /* keeps the loop turning */
+	uv_timer_t timer; /* wakes the loop every millisecond */
 	struct disk_node nodes[DISK_NODES_MAX];
 	unsigned n;
 	struct disk_letter *first;
@@ -46,25 +50,36 @@ struct disk_group {
 	struct consensus_config config;
 };
 
-/* A group of n nodes in directories below dir (made here). */
+/* Initialize a group of n stopped nodes, and create a data directory for each under dir. */
 void disk_group_init(struct disk_group *g, unsigned n, const char *dir);
+
+/* Stop all running nodes, discard queued messages and close the event loop. */
 void disk_group_close(struct disk_group *g);
 
-/* Open and start one node; bootstraps when its directory is new. why is set on failure. */
+/* Open a node's storage and start it, bootstrapping the Raft log if its directory is new. On
+ * failure, *reason describes the error. */
 enum status disk_node_start(struct disk_group *g, unsigned at, const char **why);
+
+/* Stop a node and run the event loop until it has closed. Its files are kept. */
 void disk_node_stop(struct disk_group *g, unsigned at);
 
-/* One turn of the loop: disk, timers, messages. */
+/* Run one event loop iteration: complete disk I/O, deliver messages and fire due timers. */
 void disk_group_turn(struct disk_group *g);
 
-/* The place of the leader with a committed entry of its term, or -1. */
+/* Return the index of a leader that has committed an entry in its term, or -1 if there is none. */
 int disk_group_leader(struct disk_group *g);
 
+/* Propose a session whose ID is derived from number. If this returns ST_OK, the outcome is reported
+ * to node->on_proposal_done with the given tag. */
 enum status disk_node_create(struct disk_node *node, uint32_t number, uint64_t tag);
+
+/* Return true if the node's store contains the session whose ID is derived from number. */
 bool disk_node_has(const struct disk_node *node, uint32_t number);
 
-/* A new directory for this test's files, and its removal with all that is in it. */
+/* Create a temporary directory and store its path in ret. Aborts on failure. */
 void disk_dir_make(char ret[DISK_DIR_MAX]);
+
+/* Remove a test's temporary directory, including the nodes' data directories in it. */
 void disk_dir_remove(const char *dir);
 
 #endif

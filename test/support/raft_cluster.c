@@ -42,7 +42,8 @@ static void packet_put(struct raft_cluster *rc, struct packet *p)
 	queue_push(pos->next, &p->link);
 }
 
-/* A slow line is full with a few of the small messages here: each byte counts as so many. */
+/* Multiplier for the reported send backlog, so that a few small test messages saturate a slow
+ * link. */
 enum { NARROW = 100 };
 
 static size_t backlog(void *arg, const char *name)
@@ -60,7 +61,8 @@ static size_t backlog(void *arg, const char *name)
 	return left_us <= 0 ? 0 : (size_t)(left_us / rc->byte_us) * NARROW;
 }
 
-/* When a slow line has sent this message. */
+/* Apply the bandwidth limit to a message and return the time at which its transmission
+ * completes. */
 static int64_t sent_us(struct raft_cluster *rc, unsigned from, unsigned to, enum traffic traffic,
                        size_t len)
 {
@@ -74,7 +76,8 @@ static int64_t sent_us(struct raft_cluster *rc, unsigned from, unsigned to, enum
 	return *free_us;
 }
 
-/* Messages of one class and pair stay in order. */
+/* Choose a delivery time that preserves the message order within each node pair and traffic
+ * class. */
 static int64_t arrival(struct raft_cluster *rc, unsigned from, unsigned to, enum traffic traffic,
                        int64_t at_us)
 {
@@ -103,7 +106,7 @@ static void send_cb(void *arg, uint64_t raft_id, const char *name, const uint8_t
 	for (to = 0; to < rc->n && rc->nodes[to].id != raft_id; to++)
 		;
 	if (to == rc->n || strcmp(rc->nodes[to].name, name) != 0)
-		return; /* a configuration made up by a test */
+		return; /* the test configured a member that does not exist */
 	if (rc->spy != NULL)
 		rc->spy(node->at, to, bytes, len);
 	if (rc->cut[node->at][to] || !rc->nodes[to].up)
@@ -316,7 +319,7 @@ static void deliver(struct raft_cluster *rc)
 	if (rc->nodes[p->to].up && !rc->cut[p->from][p->to]) {
 		enum status st = rc_inject(rc, p->from, p->to, p->bytes, p->len);
 
-		/* Dropped by a rule is fine, malformed is not. */
+		/* The receiver may drop a message, but must be able to decode it. */
 		assert(st != ST_MALFORMED && st != ST_LIMIT && st != ST_UNSUPPORTED);
 		(void)st;
 	}
@@ -459,7 +462,7 @@ static struct command_head next_head(struct rc_node *node)
 	return head;
 }
 
-/* Closes b. */
+/* Propose the command in b and close b. Returns the proposal's tag, or 0 if it is rejected. */
 static uint64_t propose(struct raft_cluster *rc, unsigned at, struct buf *b, enum status *st)
 {
 	uint64_t tag = rc->next_tag;

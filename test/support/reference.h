@@ -1,4 +1,4 @@
-/* A document that a table makes is the one in doc/. */
+/* Checks that a generated reference document in doc/ is up to date. */
 #ifndef SUPPORT_REFERENCE_H
 #define SUPPORT_REFERENCE_H
 
@@ -11,7 +11,9 @@
 
 enum { REFERENCE_BYTES_MAX = 1 << 20 };
 
-/* variable: of the environment, names the file. make: what it must hold. command: prints that. */
+/* Fail the test unless the file named by the environment variable env_var equals the output of
+ * generate(). command is the shell command that the failure message suggests for regenerating the
+ * file. */
 static inline void assert_reference(const char *variable, void (*make)(struct buf *b),
                                     const char *command)
 {

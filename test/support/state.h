@@ -1,4 +1,4 @@
-/* Stores for tests, made in one step. */
+/* Helpers that create and copy stores for tests. */
 #ifndef TEST_STATE_H
 #define TEST_STATE_H
 
@@ -7,7 +7,8 @@
 #include "store/archive.h"
 #include "store/internal.h"
 
-/* Its members have agreed on the first state version, without the command that says so. */
+/* Create an empty store that is already at the first state version, so that no upgrade command is
+ * needed. The caller frees it with store_free(). */
 static inline enum status state_new(struct store **ret)
 {
 	enum status st = store_new(ret);
@@ -17,7 +18,8 @@ static inline enum status state_new(struct store **ret)
 	return st;
 }
 
-/* What a backup of it restores. */
+/* Copy a store by backing it up and restoring the backup, and assert that the copy matches. The
+ * caller frees it with store_free(). */
 static inline struct store *state_copy(struct store *s)
 {
 	const struct archive_head from = {.cluster_id = 1, .promise_max_ms = 1};

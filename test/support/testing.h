@@ -1,4 +1,4 @@
-/* What every unit test includes: cmocka and the headers that it needs before it. */
+/* Common header for unit tests. It includes cmocka and its prerequisites. */
 #ifndef SUPPORT_TESTING_H
 #define SUPPORT_TESTING_H
 
@@ -7,10 +7,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* cmocka.h relies on the four above. */
+/* cmocka.h requires the four headers above. */
 #include <cmocka.h>
 
-/* Tests return void and take cmocka's state, which most do not need. */
+/* Define a cmocka test function. The state parameter is marked unused because most tests do not
+ * need it. */
 #define TEST(name) static void name(void **state __attribute__((unused)))
 
 #define RUN_TESTS(tests) cmocka_run_group_tests((tests), NULL, NULL)

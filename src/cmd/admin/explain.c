@@ -17,8 +17,8 @@ enum {
 	ASK_MS = 5000,
 	TEXT_MAX = 1 << 20,
 	RECORDER_MAX = 64 << 20,
-	LAST_MS = 10000, /* of a node that is down: its last seconds */
-	HEAD = 10,       /* columns of what stands before each fact */
+	LAST_MS = 10000, /* span of final events shown for a node that is down */
+	HEAD = 10,       /* in columns */
 	NAME_MAX_WIDTH = 30,
 };
 
@@ -27,7 +27,8 @@ static const json_t *in(const json_t *j, const char *key)
 	return json_object_get(j, key);
 }
 
-/* "Rule      a sentence, broken behind column 10" */
+/* Print a label and its text, wrapped with a hanging indent. Prints nothing if the text is
+ * empty. */
 static void fact(const struct page *p, const char *head, const char *s)
 {
 	if (s[0] == '\0')
@@ -61,7 +62,7 @@ static const char *yes(const json_t *j, const char *key)
 	return page_truth(j, key) ? "yes" : "no";
 }
 
-/* The table of votes, of now or of a decision. */
+/* Print the table of voters from the current status or from a recorded state change. */
 static void votes(const struct page *p, const json_t *of)
 {
 	const json_t *v;
@@ -267,7 +268,7 @@ enum status explain_text(const struct buf *json, bool colour, struct buf *b)
 	return buf_status(b);
 }
 
-/* --- Asking -------------------------------------------------------------------------- */
+/* --- Querying the node ----------------------------------------------------------------------- */
 
 static int ask_here(struct cli *c, struct buf *ret)
 {
@@ -353,7 +354,7 @@ static int show(const struct buf *json, bool as_json)
 	return code;
 }
 
-/* Its last process was told to stop. */
+/* Return true if the node's most recent process recorded a stop request. */
 static bool said_goodbye(const struct incident *s)
 {
 	bool stopped = false;
@@ -366,7 +367,7 @@ static bool said_goodbye(const struct incident *s)
 	return stopped;
 }
 
-/* What a node that does not run recorded last. */
+/* Print the last flight recorder events of the local node, which is not running. */
 static void tell_last(const struct cli *c)
 {
 	struct incident s;

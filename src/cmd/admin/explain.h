@@ -1,4 +1,4 @@
-/* erlmcp-admin explain: why a node is in its state. */
+/* `erlmcp-admin explain`: reports why a node is in its current state. */
 #ifndef CMD_ADMIN_EXPLAIN_H
 #define CMD_ADMIN_EXPLAIN_H
 
@@ -8,14 +8,17 @@
 
 struct cli;
 
-/* explain [NODE] [--json] */
+/* Run `erlmcp-admin explain [NODE] [--json]`, which prints why a node is in its current state.
+ * Returns the process exit code. */
 int explain_show(struct cli *c, int argc, char **argv);
 
-/* The node's answer as text. ST_MALFORMED: it is none. */
+/* Render a node's JSON response to `explain` as text and append it to b, with ANSI colors if color
+ * is set. Returns ST_MALFORMED if json is not such a response, otherwise the status of b. */
 CHECKED enum status explain_text(const struct buf *json, bool colour, struct buf *b);
 
-/* Ask this host's node, or when it does not answer say so; for whatif, too. CLI_OK: ret holds the
- * answer, and the caller closes it. */
+/* Fetch the JSON explanation of a node's state, from the local node if node is NULL. On CLI_OK,
+ * *ret holds the response and the caller must buf_close() it. Otherwise prints an error and returns
+ * the exit code. Also used by `whatif`. */
 int explain_ask(struct cli *c, const char *node, struct buf *ret);
 
 #endif

@@ -1,6 +1,6 @@
-/* bin/erlmcp-admin: looks at the cluster through this host's node.
+/* bin/erlmcp-admin: inspects and manages the cluster through the local node.
  *
- * A table of topics, each a table of commands: a new one is a line and a function. */
+ * Commands and subcommands are defined in tables. To add one, add a row and a handler. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -22,10 +22,10 @@
 
 enum {
 	ASK_MS = 5000,
-	WATCH_MS = 1000, /* as fast as a person reads */
+	WATCH_MS = 1000, /* refresh interval of --watch */
 };
 
-/* Exit codes of `cluster status`, as health checks and RB-008 use them. */
+/* Exit codes of `cluster status`. Health checks and runbook RB-008 depend on them. */
 enum { ADMIN_SERVING = 0, ADMIN_PEER_STALLED = 1, ADMIN_NOT_SERVING = 2 };
 
 struct topic_verb {
@@ -33,7 +33,7 @@ struct topic_verb {
 	const char *name;
 	const char *args;
 	const char *help;
-	int min; /* nodes */
+	int min; /* number of positional arguments */
 	int max;
 	int (*run)(struct cli *c, int argc, char **argv);
 };
@@ -65,7 +65,8 @@ static int show_once(struct cli *c, bool json)
 	return code;
 }
 
-/* Until interrupted; on a terminal each picture replaces the one before. */
+/* Print the status repeatedly until interrupted. On a terminal, each update replaces the previous
+ * one. */
 static int watch(struct cli *c, bool json)
 {
 	const struct timespec pause = {WATCH_MS / 1000, (WATCH_MS % 1000) * 1000000L};
@@ -127,7 +128,8 @@ static const struct topic_verb topics[] = {
 
 enum { TOPICS = sizeof topics / sizeof topics[0] };
 
-/* Of the command that was meant, else of all. word: what stands in the command's place, or NULL. */
+/* Print the usage of the named subcommand, or of all subcommands if name is NULL or unknown.
+ * Returns CLI_USAGE. */
 static int usage(const char *topic, const char *word)
 {
 	bool known = false;
@@ -150,12 +152,12 @@ static int usage(const char *topic, const char *word)
 	return CLI_USAGE;
 }
 
-/* cluster [COMMAND] --help */
+/* Handle `cluster [COMMAND] --help`. */
 static int cluster_help(int argc, char **argv)
 {
 	for (size_t i = 0; i < TOPICS; i++) {
 		char head[64];
-		bool meant = argc == 1; /* only --help: all of them */
+		bool meant = argc == 1; /* --help alone lists all subcommands */
 
 		for (int k = 0; k < argc; k++)
 			meant |= strcmp(argv[k], topics[i].name) == 0;
@@ -168,11 +170,11 @@ static int cluster_help(int argc, char **argv)
 
 static int cluster(struct cli *c, int argc, char **argv)
 {
-	int nodes = -1; /* the command itself is none */
+	int nodes = -1; /* the subcommand name is not counted */
 
 	if (cli_flag(argc, argv, "--help"))
 		return cluster_help(argc, argv);
-	/* Flags may stand in front of it. */
+	/* Move the subcommand name to argv[0], since flags may precede it. */
 	for (int i = 0; i < argc; i++) {
 		char *word = argv[i];
 

@@ -13,18 +13,18 @@
 
 enum {
 	ASK_MS = 5000,
-	LATE_MS = 100,     /* some heartbeats: a member that is silent for longer may be dying */
-	AGAIN_MS = 100,    /* until somebody who is late is heard, or lost */
-	AGAIN_MAX = 20,    /* ... which is known by then */
-	WAIT_MS = 1000,    /* between questions of --wait */
-	WAIT_MAX_S = 3600, /* a hook that waits for longer is stuck */
+	LATE_MS = 100,     /* several heartbeats; a longer gap suggests a failing member */
+	AGAIN_MS = 100,    /* while a member's heartbeat is late */
+	AGAIN_MAX = 20,    /* enough for that member to respond or time out */
+	WAIT_MS = 1000,    /* polling interval of --wait */
+	WAIT_MAX_S = 3600, /* a hook that waits longer is stuck */
 	WHY_MAX = 4096,
-	TEXT_MAX = 8192, /* with its line ends */
+	TEXT_MAX = 8192, /* the reason after line wrapping */
 };
 
-/* --- The verdict --------------------------------------------------------------------- */
+/* --- Evaluation ------------------------------------------------------------------------------ */
 
-/* Behind by no more than what a member applies in a moment. */
+/* Return true if the member is serving and lags by no more than it can apply quickly. */
 static bool keeps_up(const json_t *m)
 {
 	enum { LAG_MAX = 256 };
@@ -34,7 +34,8 @@ static bool keeps_up(const json_t *m)
 	       page_integer(m, "lag") <= LAG_MAX;
 }
 
-/* It knows that of itself some seconds before the others do. */
+/* Return true if the member reports a stalled disk or a missing data directory. It detects this
+ * several seconds before its peers do. */
 static bool has_no_disk(const json_t *m)
 {
 	const json_t *alarm;
@@ -49,7 +50,7 @@ static bool has_no_disk(const json_t *m)
 	return false;
 }
 
-/* Why a voter does not carry the service; NULL: it does. */
+/* Return why a voter cannot be counted toward the quorum, or NULL if it is healthy. */
 static const char *failing(const json_t *m)
 {
 	if (!page_truth(m, "heard") && !page_truth(m, "self"))
@@ -68,16 +69,16 @@ static bool is_late(const json_t *m)
 	return json_number_value(json_object_get(m, "last_contact_ms")) > LATE_MS;
 }
 
-/* The voters that would be left. */
+/* The voters that would remain after the node is stopped. */
 struct rest {
-	long long voters; /* of the cluster */
+	long long voters; /* total in the cluster */
 	const json_t *sound[MEMBERS_MAX];
-	size_t n;            /* of these */
-	const char *unknown; /* it hears one of them that this node does not hear; NULL: none */
-	bool late;           /* one of them was not heard for a moment */
+	size_t n;            /* entries in healthy[] */
+	const char *unknown; /* a member that reaches a voter this node cannot, or NULL */
+	bool late;           /* a healthy voter's heartbeat is late */
 };
 
-/* Another member that hears it; NULL: none does. */
+/* Return the name of a member that receives m's heartbeats, or NULL if there is none. */
 static const char *heard_at(const json_t *status, const json_t *m)
 {
 	const json_t *e;
@@ -113,7 +114,7 @@ static void find_rest(const json_t *status, const char *node, struct rest *ret, 
 	}
 }
 
-/* Does one of them not hear the other? */
+/* Return true if connectivity between a and b is down in either direction. */
 static bool is_cut(const json_t *status, const json_t *a, const json_t *b)
 {
 	const char *const names[] = {page_text(a, "name"), page_text(b, "name")};
@@ -132,7 +133,8 @@ static bool is_cut(const json_t *status, const json_t *a, const json_t *b)
 	return false;
 }
 
-/* So many of them reach the one that is reached by most: he could lead them. */
+/* Return the number of healthy voters that the best connected one could lead, including itself.
+ * Broken links are appended to problems. */
 static long long count_together(const json_t *status, const struct rest *rest, struct buf *trouble)
 {
 	long long most = 0;
@@ -166,7 +168,7 @@ static const json_t *find_member(const json_t *status, const char *node)
 	return NULL;
 }
 
-/* As many as serve, and as many as store a write. */
+/* Return the number of voters required both to serve and to commit writes. */
 static long long needed(const json_t *status, long long voters)
 {
 	const long long serve = page_integer(status, "needed");
@@ -217,7 +219,7 @@ enum may_stop_verdict may_stop_judge(const json_t *status, const char *node, str
 	return verdict;
 }
 
-/* --- Asking -------------------------------------------------------------------------- */
+/* --- Querying the node ----------------------------------------------------------------------- */
 
 static void pause_ms(long ms)
 {
@@ -247,7 +249,7 @@ static int ask(struct cli *c, const char *node, enum may_stop_verdict *ret, stru
 	return buf_text(why) == NULL || why->len == 0 ? CLI_DOWN : CLI_OK;
 }
 
-/* The answer of a moment in which all that count were heard. */
+/* Evaluate the status, retrying for a limited time while a voter's heartbeat is late. */
 static int ask_surely(struct cli *c, const char *node, enum may_stop_verdict *ret, struct buf *why)
 {
 	int code = ask(c, node, ret, why);

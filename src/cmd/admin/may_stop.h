@@ -1,5 +1,5 @@
-/* erlmcp-admin may-stop: may this node be stopped now? For scripts, upgrade hooks and Kubernetes'
- * preStop. */
+/* `erlmcp-admin may-stop`: checks whether a node can be stopped without losing the quorum. Intended
+ * for scripts, upgrade hooks and Kubernetes preStop hooks. */
 #ifndef CMD_ADMIN_MAY_STOP_H
 #define CMD_ADMIN_MAY_STOP_H
 
@@ -11,17 +11,21 @@ struct cli;
 
 #define MAY_STOP_FLAGS "--wait"
 
-/* may-stop [NODE] [--wait SECONDS]: 0 yes, 1 no, 2 nobody can be asked */
+/* Run `erlmcp-admin may-stop [NODE] [--wait SECONDS]`. Returns the exit code: 0 if the cluster
+ * would keep serving without NODE, 1 if not, and 2 if the local node cannot be queried. */
 int may_stop(struct cli *c, int argc, char **argv);
 
+/* Whether a node can be stopped without losing the quorum. */
 enum may_stop_verdict {
 	MAY_STOP_YES,
 	MAY_STOP_NO,
-	MAY_STOP_NEVER, /* all others are sound, and too few: waiting changes nothing */
-	MAY_STOP_SOON,  /* somebody who is needed was not heard for a moment: ask again */
+	/* the other voters are all healthy but too few; waiting will not help */
+	MAY_STOP_NEVER,
+	MAY_STOP_SOON,  /* a remaining voter's heartbeat is late; check again shortly */
 };
 
-/* By a node's status: pure. The reason is appended. */
+/* Decide from a `cluster status` JSON document whether node can be stopped without losing the
+ * quorum, and append an explanation to reason. Performs no I/O. */
 enum may_stop_verdict may_stop_judge(const json_t *status, const char *node, struct buf *why);
 
 #endif

@@ -10,12 +10,12 @@
 #include "cli/format.h"
 
 enum {
-	ORDER_MS = 15000,    /* the leader answers within 10 s or is given up */
-	WAIT_S = 120,        /* for the end of a change: a newcomer has to catch up */
-	POLL_MS = 200,       /* as fast as a person reads */
-	GRACE_POLLS = 5,     /* the change may not have come here yet */
-	WHY_MAX = 65536,     /* a refusal with its arithmetic */
-	WORDS_MAX = 18,      /* an order and as many nodes as a cluster can have */
+	ORDER_MS = 15000,    /* the node itself waits up to 10 s for the leader */
+	WAIT_S = 120,        /* long enough for a new member to catch up */
+	POLL_MS = 200,       /* interval between progress checks */
+	GRACE_POLLS = 5,     /* the change may not have reached the local node yet */
+	WHY_MAX = 65536,     /* a rejection, including its quorum calculation */
+	WORDS_MAX = 18,      /* a command and the maximum number of nodes */
 	NAME_LIST_MAX = 4096 /* names separated by commas */
 };
 
@@ -26,8 +26,8 @@ static void pause_ms(long ms)
 	(void)nanosleep(&span, NULL);
 }
 
-/* The change under way as this host's node sees it: "" for none; NULL: it does not answer. The
- * caller's buffer holds it. */
+/* Copy the local node's description of the membership change in progress into ret, or "" if there
+ * is none. Returns ret, or NULL if the node does not respond. */
 static const char *change_now(struct cli *c, char *ret, size_t cap)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
@@ -47,7 +47,7 @@ static const char *change_now(struct cli *c, char *ret, size_t cap)
 	return ret;
 }
 
-/* Follow the change to its end; each new step is a line. */
+/* Wait for the membership change to complete, printing a line for each step. */
 static int await_end(struct cli *c)
 {
 	char last[1024] = "";
@@ -78,7 +78,7 @@ static int await_end(struct cli *c)
 	return CLI_FAILED;
 }
 
-/* found --members a,b: one word for each. Cuts the list up. */
+/* Split a comma-separated list of names in place and append them to args. Returns the new count. */
 static size_t split(char *list, const char *words[], size_t n)
 {
 	char *rest = list;
@@ -91,7 +91,7 @@ static size_t split(char *list, const char *words[], size_t n)
 	return n;
 }
 
-/* As the API names it: transfer-leader is transfer_leader. */
+/* Convert a subcommand to its API name in place: transfer-leader becomes transfer_leader. */
 static const char *function_of(char *name)
 {
 	for (char *dash = strchr(name, '-'); dash != NULL; dash = strchr(dash, '-'))
@@ -105,7 +105,7 @@ static bool is_instant(const char *function)
 	       strcmp(function, "found") == 0;
 }
 
-/* A refusal says that it is one. */
+/* Print the reason for a rejection to stderr, wrapped if that is a terminal. */
 static void say_refused(const char *why)
 {
 	struct buf b;

@@ -1,14 +1,16 @@
-/* erlmcp-admin cluster join, leave, ...: orders about the members, and waiting for their end. */
+/* `erlmcp-admin cluster join`, `leave` and the other membership commands. */
 #ifndef CMD_ADMIN_MEMBERS_H
 #define CMD_ADMIN_MEMBERS_H
 
 struct cli;
 
-/* The order's name and its nodes are argv[0..]; flags may stand anywhere. Returns the exit code:
- * 0 done, or with --no-wait begun; 1 refused, or not done in time; 2 nobody can be asked. */
+/* Submit a membership command to the local node and wait for it to complete. argv[0] is the
+ * subcommand, followed by node names and flags in any order. Returns the exit code: 0 if it
+ * completed (or started, with --no-wait), 1 if it was rejected or timed out, and 2 if the local
+ * node is unreachable. */
 int members_order(struct cli *c, int argc, char **argv);
 
-/* The flags, for the table of verbs. */
+/* Flags that the membership commands accept, for the command table. */
 #define MEMBERS_FLAGS "--standby", "--no-wait", "--members"
 
 #endif

@@ -8,7 +8,7 @@
 
 enum {
 	ASK_MS = 5000,
-	TEXT_MAX = 1024 * 1024, /* the reference is a few pages */
+	TEXT_MAX = 1024 * 1024, /* ample for the metrics reference */
 };
 
 static int reference(void)

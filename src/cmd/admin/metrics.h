@@ -1,10 +1,12 @@
-/* erlmcp-admin metrics: the running node's figures, and the list of all metrics. */
+/* `erlmcp-admin metrics`: prints the running node's metrics, or the metrics reference. */
 #ifndef CMD_ADMIN_METRICS_H
 #define CMD_ADMIN_METRICS_H
 
 struct cli;
 
-/* metrics [runbook | PATTERN], or --reference, which needs no node. */
+/* Run `erlmcp-admin metrics [runbook | PATTERN]`, which prints the local node's metrics. With
+ * --reference it describes all metrics instead and needs no running node. Returns the process exit
+ * code. */
 int metrics_show(struct cli *c, int argc, char **argv);
 
 #define METRICS_FLAGS "--reference"

@@ -22,13 +22,13 @@
 
 enum {
 	WHY_MAX = 512,
-	BACKUP_MS = 3600 * 1000, /* a state of gigabytes on a slow disk */
+	BACKUP_MS = 3600 * 1000, /* allows for gigabytes of state on a slow disk */
 };
 
-/* How many of the voters answer, and how many there are. */
+/* The result of pinging the cluster's members. */
 struct survey {
 	unsigned voters;
-	unsigned alive; /* this one counted */
+	unsigned alive; /* voters that responded, plus this node if it is a voter */
 	bool up[MEMBERS_MAX];
 };
 
@@ -38,7 +38,8 @@ static int refused(const struct cli *c, const char *why)
 	return CLI_FAILED;
 }
 
-/* Nobody may live in the directory meanwhile. -1: told. */
+/* Lock the data directory so that no node can run in it. Returns the lock's file descriptor, or
+ * prints an error and returns -1. */
 static int lock(const struct cli *c, const char *data_dir)
 {
 	char why[WHY_MAX];
@@ -60,7 +61,8 @@ static int lock(const struct cli *c, const char *data_dir)
 
 /* --- cluster recover ----------------------------------------------------------------- */
 
-/* Whom of the members a ping reaches, over the network as the members reach each other. */
+/* Ping the other members over Erlang distribution, the same path that they use to reach each
+ * other. */
 static enum status survey(const struct cli *c, const struct rescue *r, struct survey *ret)
 {
 	const struct node_config *v = &c->config.values;
@@ -136,7 +138,7 @@ static void show_losses(const struct rescue *r)
 	    r->log.last_index);
 }
 
-/* Why there is nothing to recover; NULL: there is. */
+/* Return why recovery is unnecessary or impossible on this node, or NULL if it can proceed. */
 static const char *needless(const struct rescue *r, const struct survey *s)
 {
 	if (s->voters == 1 && s->alive == 1)
@@ -150,7 +152,8 @@ static const char *needless(const struct rescue *r, const struct survey *s)
 	return NULL;
 }
 
-/* What a crash interrupted behind its decision is finished first. -1: there is nothing. */
+/* Complete a recovery or restore that was interrupted after its commit point. Returns the exit
+ * code, or -1 if the caller should continue with its own operation. */
 static int finish_begun(const struct cli *c, bool yes)
 {
 	const char *data_dir = c->config.values.data_dir;
@@ -173,7 +176,7 @@ static int finish_begun(const struct cli *c, bool yes)
 	if (st != ST_OK)
 		return refused(c, why);
 	if (identity_load(data_dir, &id, &fault) != ST_OK)
-		return -1; /* it was setting its data aside, which is done now */
+		return -1; /* the interrupted operation only moved the data aside */
 	(void)printf("finished what was interrupted: this node is cluster %016" PRIx64
 	             " now. Start it, and\nadmit others with `cluster join NODE`.\n",
 	             id.cluster_id);
@@ -264,7 +267,7 @@ out:
 /* --- backup -------------------------------------------------------------------------- */
 
 struct backup_file {
-	void *map; /* its bytes */
+	void *map; /* memory-mapped contents */
 	size_t len;
 };
 
@@ -289,7 +292,8 @@ static bool map_file(const struct cli *c, const char *path, struct backup_file *
 	return true;
 }
 
-/* Read it whole. False: told, with file, offset, rule and remedy. */
+/* Load an entire backup into s. On failure, print the file, offset, cause and remedy, and return
+ * false. */
 static bool read_backup(const struct cli *c, const char *path, struct store *s,
                         struct archive_head *ret)
 {
@@ -355,7 +359,7 @@ int recover_backup(struct cli *c, int argc, char **argv)
 		(void)fprintf(stderr, "usage: %s backup FILE | backup verify FILE\n", c->program);
 		return CLI_USAGE;
 	}
-	/* The node writes it, and is somewhere else. */
+	/* Make the path absolute: the node writes the file and has its own working directory. */
 	if (argv[0][0] == '/')
 		here[0] = '\0';
 	else if (getcwd(here, sizeof here - 1) == NULL)
@@ -399,7 +403,8 @@ static int restore_here(const struct cli *c, const struct archive_head *head, st
 	return CLI_OK;
 }
 
-/* A log or an identity is never replaced by a backup. */
+/* Return true if the data directory has no Raft log or identity, which a restore must never
+ * overwrite. Otherwise print an error. */
 static bool is_fresh(const struct cli *c)
 {
 	static const char *const parts[] = {"raft", "identity"};

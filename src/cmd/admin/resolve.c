@@ -15,17 +15,17 @@
 
 enum {
 	ASK_MS = 10000,
-	SHOWN_MAX = 10,            /* ids of each kind: a person reads no more */
-	PAGE_MEMORY_MAX = 8 << 20, /* one answer */
+	SHOWN_MAX = 10,            /* IDs listed per kind of difference */
+	PAGE_MEMORY_MAX = 8 << 20, /* arena limit for one reply */
 	HEX_TEXT = 17,
 };
 
 enum how { ONLY_THIS, ONLY_THAT, DIFFERS, HOW };
 
-/* One of the two, asked through one of its members. */
+/* One of the two clusters being compared. */
 struct side {
-	const char *word; /* THIS, THAT */
-	const char *node; /* whom to ask */
+	const char *word; /* "THIS" or "THAT" */
+	const char *node; /* the member to query */
 	char cluster[HEX_TEXT];
 	char digest[HEX_TEXT];
 	int64_t index;
@@ -34,9 +34,9 @@ struct side {
 	char members[MEMBERS_MAX][NODE_NAME_MAX];
 	/* The page of its sessions that is being compared. */
 	struct arena arena;
-	const struct term *rest;    /* list of {Id, Digest} not looked at yet */
-	char last[SESSION_ID_TEXT]; /* of them; "": none yet */
-	bool over;                  /* there are no more */
+	const struct term *rest;    /* list of {Id, Digest} not compared yet */
+	char last[SESSION_ID_TEXT]; /* last ID consumed, or "" at the start */
+	bool over;                  /* there are no more pages */
 };
 
 /* Sessions that exist in only one cluster, or whose content differs. */
@@ -52,7 +52,8 @@ struct resolve {
 	struct difference differences[HOW];
 };
 
-/* erlmcp_recovery:FUNCTION(ARG...) there: what is behind {ok, _}; NULL: told. */
+/* Call erlmcp_recovery:function(args...) on node. Returns Value for {ok, Value}, or the atom ok. On
+ * failure, prints an error and returns NULL. */
 static const struct term *ask(struct resolve *r, const char *node, const char *function,
                               const struct term *args, struct arena *arena)
 {
@@ -103,9 +104,9 @@ static bool summarize(struct resolve *r, struct side *s)
 	return ok;
 }
 
-/* --- Comparing ----------------------------------------------------------------------- */
+/* --- Comparison ------------------------------------------------------------------------------ */
 
-/* Have something to look at, or be over. False: it does not answer. */
+/* Fetch the next page if the current one is used up. Returns false if the call fails. */
 static bool fetch(struct resolve *r, struct side *s)
 {
 	const struct term *args[2];
@@ -126,7 +127,8 @@ static bool fetch(struct resolve *r, struct side *s)
 	return true;
 }
 
-/* The id and digest of what is to be looked at; ids compare as bytes do. False: over. */
+/* Read the ID and digest of the next object without consuming it. IDs are ordered bytewise. Returns
+ * false at the end of the list or if the entry is malformed. */
 static bool peek(const struct side *s, char ret_id[SESSION_ID_TEXT], char ret_digest[HEX_TEXT])
 {
 	const struct term *pair;
@@ -152,7 +154,7 @@ static void note(struct difference *d, const char *id)
 	d->n++;
 }
 
-/* Both lists are in order of ids: walk them side by side. */
+/* Compare the objects of one kind by merging the two lists, which are sorted by ID. */
 static bool compare(struct resolve *r)
 {
 	struct difference *differences = r->differences;
@@ -217,7 +219,7 @@ static void show(const struct resolve *r)
 	(void)fflush(stdout);
 }
 
-/* --- Giving one up ------------------------------------------------------------------- */
+/* --- Discarding a cluster -------------------------------------------------------------------- */
 
 static bool is_member(const struct side *s, const char *name)
 {
@@ -228,8 +230,9 @@ static bool is_member(const struct side *s, const char *name)
 	return false;
 }
 
-/* Every member of the side is told, but for those who went over to the other one; who does not
- * answer is told when it is there. */
+/* Instruct each member of the discarded cluster to move its data aside, except those that have
+ * already joined the kept one. The operator must repeat the command for members that do not
+ * respond. */
 static int give_up(struct resolve *r, const struct side *lost, const struct side *kept)
 {
 	struct arena arena;
@@ -260,7 +263,7 @@ static int give_up(struct resolve *r, const struct side *lost, const struct side
 	return code;
 }
 
-/* Two clusters out of one; else there is nothing to choose between. */
+/* Return true if the clusters are distinct and have a common origin. Otherwise print an error. */
 static bool is_resolvable(const struct resolve *r)
 {
 	const struct side *a = &r->sides[0];

@@ -11,10 +11,10 @@
 
 enum {
 	ASK_MS = 5000,
-	FULL_MS = 60000,      /* all members look at all of their memory */
-	TERMINAL_MS = 250,    /* between snapshots of the bar */
-	LINES_MS = 1000,      /* between lines of a log */
-	BAR_WIDTH = 30,       /* a line of 80 columns has a name and numbers beside it */
+	FULL_MS = 60000,      /* every member scans its entire store */
+	TERMINAL_MS = 250,    /* refresh interval on a terminal */
+	LINES_MS = 1000,      /* interval between lines when output is redirected */
+	BAR_WIDTH = 30,       /* leaves space for a name and numbers in 80 columns */
 	LINE_MAX_BYTES = 4096 /* sixteen members with long names */
 };
 
@@ -40,7 +40,6 @@ static bool is_in_step(const json_t *node)
 	return is_state(node, "leader") || is_state(node, "in_sync");
 }
 
-/* True when all members are in step. */
 static bool all_in_step(const json_t *report)
 {
 	const json_t *nodes = json_object_get(report, "nodes");
@@ -129,7 +128,7 @@ enum status sync_line(const struct buf *json, struct buf *b)
 	return buf_status(b);
 }
 
-/* The index of the last comparison that found it equal. */
+/* Format the log index at which the member last passed a consistency check, or "never". */
 static const char *verified(const json_t *node, char *ret, size_t cap)
 {
 	const double index = number(node, "verified_index");
@@ -138,11 +137,11 @@ static const char *verified(const json_t *node, char *ret, size_t cap)
 	return ret;
 }
 
-/* The digests of the comparisons in the table; most often there was one for all. */
+/* Append the digests of the consistency checks in the table. Usually all members share one. */
 static void put_digests(const json_t *report, struct buf *b)
 {
 	const json_t *node;
-	double shown = 0; /* the index whose digest was put last */
+	double shown = 0; /* index of the last digest printed */
 	size_t i;
 
 	json_array_foreach (json_object_get(report, "nodes"), i, node) {
@@ -169,7 +168,7 @@ static void put_row(const json_t *node, struct buf *b)
 	buf_u8(b, '\n');
 }
 
-/* Who is cut off knows what was committed before. */
+/* Append a warning if no quorum has confirmed this node, since its commit index may be stale. */
 static void put_doubt(const json_t *report, struct buf *b)
 {
 	char span[32];
@@ -199,7 +198,8 @@ enum status sync_text(const struct buf *json, struct buf *b)
 	return buf_status(b);
 }
 
-/* Ask once. CLI_OK: answered, *ret_over tells whether all are in step. */
+/* Append the local node's report to ret_json. On CLI_OK, *ret_in_sync is true if all members are in
+ * sync. */
 static int ask(struct cli *c, struct buf *ret_json, bool *ret_over)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-sync", NULL, 0,
@@ -249,7 +249,8 @@ static void print_line(struct buf *line, bool terminal)
 	(void)fflush(stdout);
 }
 
-/* Until all are in step. One line that changes on a terminal, else a line each second. */
+/* Show progress until all members are in sync: one updating line on a terminal, otherwise one line
+ * per second. */
 static int watch(struct cli *c)
 {
 	const bool terminal = isatty(STDOUT_FILENO);
@@ -277,7 +278,8 @@ static int watch(struct cli *c)
 	return code;
 }
 
-/* Compare, and have who differs replaced; ret_whole: all that was begun came to its end. */
+/* Run a consistency check and resync divergent replicas. *ret_completed is true if everything that
+ * was started has finished. */
 static int full_sync(struct cli *c, bool *ret_whole)
 {
 	static const char *const full[] = {"erlmcp_cluster_sync:trigger_full_sync()."};

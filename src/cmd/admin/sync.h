@@ -1,4 +1,4 @@
-/* erlmcp-admin cluster sync: how far each member is, and the progress of transfers. */
+/* `erlmcp-admin cluster sync`: reports each member's replication and snapshot transfer progress. */
 #ifndef CMD_ADMIN_SYNC_H
 #define CMD_ADMIN_SYNC_H
 
@@ -6,16 +6,21 @@
 
 struct cli;
 
-/* --watch: until all are in step; --json: as the node tells it; --full: compare all states first.
- * Returns the exit code: 0 all are in step, 1 some are not, 2 nobody can be asked. */
+/* Run `erlmcp-admin cluster sync`, which prints replication progress. --watch runs until all
+ * members are in sync, --json prints the node's raw report, and --full runs a consistency check
+ * first. Returns the exit code: 0 if all members are in sync, 1 if not, and 2 if the local node
+ * cannot be queried. */
 int sync_show(struct cli *c, int argc, char **argv);
 
 #define SYNC_FLAGS "--full"
 
-/* One line about all that are not in step, for a terminal: a bar for whoever fetches a state. */
+/* Render a `cluster sync` JSON report into the empty buffer b as one line that lists the lagging
+ * members, with a progress bar for each snapshot transfer. Returns ST_MALFORMED for an invalid
+ * report, otherwise the status of b. */
 CHECKED enum status sync_line(const struct buf *json, struct buf *b);
 
-/* The table of all members. */
+/* Render a `cluster sync` JSON report as a table of each member's replication progress, and append
+ * it to b. Returns ST_MALFORMED for an invalid report, otherwise the status of b. */
 CHECKED enum status sync_text(const struct buf *json, struct buf *b);
 
 #endif

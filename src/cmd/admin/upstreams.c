@@ -13,7 +13,7 @@
 
 enum { ASK_MS = 3000, ANSWER_MAX = 1 << 20, SPAN_MAX = 32 };
 
-/* --- The page ------------------------------------------------------------------------------- */
+/* --- Formatting ------------------------------------------------------------------------------ */
 
 static bool has_failed(const json_t *u)
 {
@@ -41,7 +41,7 @@ static void put_times(struct buf *b, const json_t *u)
 		           json_number_value(p99));
 }
 
-/* A line for the server at one node, and why it failed below it. */
+/* Print the status line of one upstream on one node, followed by the reason if it has failed. */
 static void put_at(struct page *p, const char *node, const json_t *u)
 {
 	struct buf *b = p->b;
@@ -130,7 +130,7 @@ bool upstreams_text(json_t *told, bool colour, struct buf *b)
 	return good && answers;
 }
 
-/* --- Asking ----------------------------------------------------------------------------------- */
+/* --- Querying nodes -------------------------------------------------------------------------- */
 
 static void ask(struct tool *t, const char *node, json_t *told)
 {
@@ -146,7 +146,8 @@ static void ask(struct tool *t, const char *node, json_t *told)
 	buf_close(&b);
 }
 
-/* What this host's node says; owned; NULL: nothing, which was told. */
+/* Fetch the cluster status from the local node. The caller owns the result. Returns NULL on
+ * failure; a failed request has already been reported to the user. */
 static json_t *ask_here(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
@@ -162,7 +163,8 @@ static json_t *ask_here(struct cli *c)
 	return status;
 }
 
-/* The members as this host's node knows them, else those that are expected. */
+/* Collect the upstreams of every member known to the local node or, if it is down, of every member
+ * in the configuration. The caller owns the result. */
 static json_t *ask_all(struct cli *c)
 {
 	const struct node_config *v = &c->config.values;

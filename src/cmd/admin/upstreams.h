@@ -1,4 +1,5 @@
-/* `erlmcp-admin upstreams`: how the MCP servers of others are, at every node. */
+/* The `erlmcp-admin upstreams` command: shows the state of each upstream MCP server on every
+ * node. */
 #ifndef CMD_ADMIN_UPSTREAMS_H
 #define CMD_ADMIN_UPSTREAMS_H
 
@@ -9,10 +10,13 @@
 
 struct cli;
 
+/* Run `erlmcp-admin upstreams [--json]`: query all members and print the state of their upstreams.
+ * Returns a CLI_* exit code, CLI_FAILED if an upstream has failed or no node responded. */
 int upstreams_show(struct cli *c, int argc, char **argv);
 
-/* told: {NODE: [...], ...}, each as node/upstreams_json.h has it; null: the node does not answer.
- * Appends the page. False: one of them does not work somewhere. */
+/* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
+ * upstreams (format: node/upstreams_json.h), or to null if the node did not respond. Returns false
+ * if an upstream has failed on any node, or if no node responded. */
 bool upstreams_text(json_t *told, bool colour, struct buf *b);
 
 #endif

@@ -19,11 +19,11 @@ struct asking {
 	struct whatif_question q;
 	struct whatif_cut cut;
 	struct whatif_answer answer;
-	bool live;     /* the settings and members are those of a running node */
-	bool minority; /* which has too few in sight to know how the others are */
+	bool live;     /* settings and members come from a running node */
+	bool minority; /* that node has no quorum, so its view of its peers is unreliable */
 };
 
-/* --- The question -------------------------------------------------------------------- */
+/* --- Simulation input ------------------------------------------------------------------------ */
 
 static int64_t us_of(const json_t *settings, const char *key, int64_t otherwise)
 {
@@ -41,7 +41,8 @@ static size_t find_member(const struct whatif_question *q, const char *name)
 	return i;
 }
 
-/* Whom nobody hears is away; of the others some may not hear each other. */
+/* Load the faults that exist now. A member that is unreachable from all others is treated as dead;
+ * each reported loss of heartbeats becomes a blocked link. */
 static void take_present(struct whatif_question *q, const json_t *members)
 {
 	const json_t *name;
@@ -67,7 +68,8 @@ static void take_present(struct whatif_question *q, const json_t *members)
 	}
 }
 
-/* The running node's settings count, not those that its files have by now. */
+/* Load settings and members from the running node's status, since its configuration files may have
+ * changed after it started. */
 static bool take_live(struct asking *a, const struct buf *json)
 {
 	json_t *all = json_loadb((const char *)json->base, json->len, 0, NULL);
@@ -144,14 +146,15 @@ static void gather(struct cli *c, struct asking *a)
 		take_files(a, &c->config.values);
 }
 
-/* --- The answer, as text ------------------------------------------------------------- */
+/* --- Text output ----------------------------------------------------------------------------- */
 
 static const char *name_of(const struct asking *a, size_t at)
 {
 	return a->q.members[at].name;
 }
 
-/* Who is not heard is played as dead, and may only be cut off. */
+/* Return a node's state name. An unreachable member is simulated as dead but may only be
+ * partitioned, so it is shown as "away". */
 static const char *word_of(const struct asking *a, size_t at)
 {
 	const struct whatif_node *n = &a->answer.nodes[at];
@@ -223,7 +226,8 @@ static const char *why_nobody(const struct asking *a)
 	return "no side has a majority";
 }
 
-/* Voters that the leader has in sight beyond those it needs. */
+/* Return how many more voters the leader can lose and keep a quorum. Voters with a stalled disk are
+ * not counted. */
 static unsigned spare(const struct asking *a, const struct whatif_node *leader)
 {
 	unsigned n = leader->now.reachable;
@@ -285,7 +289,7 @@ static void say_advice(const struct page *p, const struct asking *a)
 	}
 }
 
-/* What is not well before the cut. */
+/* Print the faults that already exist before the simulated one. */
 static void say_present(const struct page *p, const struct asking *a)
 {
 	for (size_t i = 0; i < a->q.n; i++) {
@@ -336,7 +340,7 @@ static void answer_text(const struct page *p, const struct asking *a)
 	say_basis(p, a);
 }
 
-/* --- The answer, as JSON ------------------------------------------------------------- */
+/* --- JSON output ----------------------------------------------------------------------------- */
 
 static json_t *ms_of(int64_t us)
 {

@@ -1,10 +1,12 @@
-/* epmd: Erlang's port mapper, served alone or asked; see erlang/dist/epmd.h for the protocol.
+/* Standalone server and client for the Erlang port mapper (EPMD). See erlang/dist/epmd.h for the
+ * protocol.
  *
- *     epmd -names                 the nodes of this host and their ports
- *     epmd [-port N] [-daemon]    serve it
- *     epmd -kill                  end a server without nodes
- *     epmd -stop NAME             take back a name that nobody holds
- * The port is that of -port, else of ERL_EPMD_PORT, else 4369, as with Erlang's own. */
+ *     epmd -names                 list the local nodes and their ports
+ *     epmd [-port N] [-daemon]    run the server
+ *     epmd -kill                  stop a server that has no registered nodes
+ *     epmd -stop NAME             unregister a name that no live node holds
+ *
+ * As in Erlang/OTP, the port comes from -port, then ERL_EPMD_PORT, and defaults to 4369. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,8 +24,8 @@ enum { EPMD_PORT = 4369 };
 struct options {
 	uint16_t port;
 	bool daemon;
-	enum epmd_type ask; /* 0: serve */
-	const char *name;   /* to stop */
+	enum epmd_type ask; /* request to send, or 0 to run the server */
+	const char *name;   /* argument of -stop */
 };
 
 static int usage(void)
@@ -44,7 +46,7 @@ static bool port_parse(const char *text, uint16_t *ret)
 	return true;
 }
 
-/* Options without an argument; ask 0: taken for the sake of old command lines. */
+/* Options without an argument. Those with request 0 are accepted for compatibility and ignored. */
 static const struct {
 	const char *word;
 	enum epmd_type ask;
@@ -53,7 +55,7 @@ static const struct {
     {"-debug", 0},          {"-relaxed_command_check", 0},
 };
 
-/* One option at argv[0]; how many words it took, 0 for none of ours. */
+/* Parse the option at argv[0]. Returns the number of arguments consumed, or 0 if it is invalid. */
 static int option_parse(struct options *o, int argc, char **argv)
 {
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
@@ -75,7 +77,7 @@ static int option_parse(struct options *o, int argc, char **argv)
 		o->name = argv[1];
 		return 2;
 	}
-	/* We listen on all addresses. */
+	/* -address is ignored, because the server always listens on all addresses. */
 	return strcmp(argv[0], "-address") == 0 ? 2 : 0;
 }
 
@@ -98,7 +100,8 @@ static bool options_parse(struct options *o, int argc, char **argv)
 	return o->name == NULL || strlen(o->name) < EPMD_NAME_MAX;
 }
 
-/* A connection to the local EPMD, which may have one kind of address only; -1: there is none. */
+/* Connect to the local EPMD, trying IPv4 and IPv6 since it may listen on only one. Returns the
+ * socket, or -1 on failure. */
 static int dial(uint16_t port)
 {
 	static const char *const loopbacks[] = {"127.0.0.1", "::1"};
@@ -118,7 +121,7 @@ static int dial(uint16_t port)
 	return -1;
 }
 
-/* Ask the local EPMD and read to the end of the connection. */
+/* Send the request to the local EPMD and read the response until EOF. */
 static bool ask(const struct options *o, struct buf *answer)
 {
 	struct epmd_request request = {.type = o->ask};

@@ -10,11 +10,11 @@ enum {
 	NODES_MAX = 64,
 	NAMES_MAX = 256,
 	SLEEP_MAX_MS =
-	    3600 * 1000,       /* an hour: more is a mistake, and there is nothing to wait for */
-	EXIT_CODE_MASK = 0xff, /* what the operating system keeps of it */
+	    3600 * 1000,       /* one hour; a longer wait is assumed to be a mistake */
+	EXIT_CODE_MASK = 0xff, /* the operating system keeps only the low 8 bits */
 };
 
-/* One call: its arguments, and where the value or the reason goes. */
+/* One call of a built-in function: its arguments, and its result or exception reason. */
 struct frame {
 	struct erl_host *host;
 	const struct term *const *args;
@@ -105,7 +105,7 @@ static enum host_answer connected(struct frame *f)
 	return answer(f, list);
 }
 
-/* A tool is a hidden node: nodes() is empty, nodes(hidden) and nodes(connected) are not. */
+/* bin/erl is a hidden node, so nodes() is empty, unlike nodes(hidden) and nodes(connected). */
 static enum host_answer do_nodes(struct frame *f)
 {
 	return answer(f, term_nil(f->arena));
@@ -133,7 +133,8 @@ static enum host_answer do_is_alive(struct frame *f)
 	return answer(f, term_bool(f->arena, f->host->distributed));
 }
 
-/* Waiting for an answer that never comes is how an evaluation ends that nothing may catch. */
+/* Halt by suspending the evaluation and never resuming it. Unlike an exception, this cannot be
+ * caught. */
 static enum host_answer do_halt(struct frame *f)
 {
 	f->host->halted = true;

@@ -1,4 +1,5 @@
-/* The functions that bin/erl offers to expressions besides the evaluator's pure ones. */
+/* Built-in functions that bin/erl adds to the evaluator's side-effect-free ones, such as
+ * net_adm:ping/1 and rpc:call/4. */
 #ifndef CMD_ERL_BUILTINS_H
 #define CMD_ERL_BUILTINS_H
 
@@ -10,6 +11,8 @@
 
 struct tool;
 
+/* State used by the built-in functions of bin/erl: node identity, distribution client and exit
+ * status. */
 struct erl_host {
 	const char *name; /* nonode@nohost when not distributed */
 	const char *cookie;
@@ -17,15 +20,20 @@ struct erl_host {
 	uint16_t epmd_port;
 	struct tool *tool; /* opened by erl_host_open() when distributed */
 	bool halted;       /* halt() was called: nothing more is evaluated */
-	bool stopping;     /* init:stop() was called: end after the expressions */
-	int exit_code;     /* of halt or stop */
+	bool stopping;     /* init:stop() was called: exit after the remaining expressions */
+	int exit_code;     /* status passed to halt() or init:stop() */
 };
 
-/* Fill in name, cookie, distributed and epmd_port before. */
+/* Open the Erlang distribution client if h->distributed is set. The caller must first set name,
+ * cookie, distributed and epmd_port. On failure, writes a message to error. */
 CHECKED enum status erl_host_open(struct erl_host *h, char *why, size_t why_cap);
+
+/* Close the Erlang distribution client, if one is open. */
 void erl_host_close(struct erl_host *h);
 
-/* An eval_host's call. */
+/* Evaluator callback that runs the built-in module:function(args). arg is the struct erl_host.
+ * Returns HOST_VALUE or HOST_RAISE with the result or exception reason in *ret, allocated from
+ * arena; HOST_WAIT after halt(); or HOST_UNDEFINED for an unknown function. */
 enum host_answer erl_host_call(void *arg, uint32_t call, const char *module, const char *function,
                                const struct term *const args[], size_t n_args, struct arena *arena,
                                const struct term **ret);

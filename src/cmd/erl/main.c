@@ -1,10 +1,9 @@
-/* bin/erl: the part of Erlang's `erl` that the runbooks use, for hosts without Erlang:
+/* bin/erl: the subset of Erlang's `erl` command that the runbooks use, for hosts without Erlang:
  *
  *     erl -noshell -name N -setcookie C -eval "net_adm:ping('erlmcp@127.0.0.1'), halt()."
  *
- * The same evaluator as in `erlmcp eval`, on a node that only asks. It is no Erlang: no
- * processes, no modules of one's own, no shell. Unlike erl it ends when nothing is left to
- * evaluate. */
+ * It runs the evaluator of `erlmcp eval` on a client-only node. It is not an Erlang runtime: there
+ * are no processes, user modules or shell. Unlike erl, it exits after the last expression. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,23 +13,23 @@
 #include "erlang/eval/eval.h"
 
 enum {
-	JOBS_MAX = 32,         /* -eval and -s on one command line */
+	JOBS_MAX = 32,         /* maximum number of -eval and -s options */
 	JOB_ARGS_MAX = 16,     /* -s Module Function Argument... */
-	PRINTED_MAX = 1 << 20, /* an exception's text */
+	PRINTED_MAX = 1 << 20, /* maximum size of a formatted exception */
 };
 
 enum { ERL_OK = 0, ERL_FAILED = 1, ERL_USAGE = 64 };
 
 struct job {
-	const char *eval;                /* text, or NULL: -s */
+	const char *eval;                /* source text for -eval, or NULL for -s */
 	const char *words[JOB_ARGS_MAX]; /* -s: module, function, arguments */
 	size_t n_words;
 };
 
 struct erl {
-	const char *name;   /* -name or -sname, as given; NULL: not distributed */
+	const char *name;   /* value of -name or -sname, or NULL if not distributed */
 	bool short_name;    /* -sname */
-	const char *cookie; /* -setcookie, or NULL: ~/.erlang.cookie */
+	const char *cookie; /* value of -setcookie, or NULL to use ~/.erlang.cookie */
 	bool noshell;
 	bool version;
 	struct job jobs[JOBS_MAX];
@@ -50,7 +49,8 @@ static int usage(const char *what)
 	return ERL_USAGE;
 }
 
-/* What a flag does with its values; n of them follow it. False: wrong number. */
+/* Flag handlers. Each receives the n values that follow the flag, and returns false if their number
+ * is wrong. */
 static bool take_name(struct erl *e, char **values, int n)
 {
 	e->name = n == 1 ? values[0] : NULL;
@@ -136,7 +136,8 @@ static const struct {
     {"-smp", take_ignored},
 };
 
-/* One flag with its values; returns how many words, 0 after a complaint. */
+/* Parse one flag and its values. Returns the number of arguments consumed, or 0 after printing a
+ * usage error. */
 static int take(struct erl *e, int argc, char **argv)
 {
 	char text[160];
@@ -160,7 +161,7 @@ static int take(struct erl *e, int argc, char **argv)
 	return 0;
 }
 
-/* Evaluate one text. Returns an exit code; the host says whether the program was halted. */
+/* Evaluate Erlang source text and return an exit code. Sets h->halted if it called halt(). */
 static int evaluate(struct erl_host *h, const char *text)
 {
 	const struct eval_host host = {.arg = h, .call = erl_host_call};
@@ -188,8 +189,8 @@ static int evaluate(struct erl_host *h, const char *text)
 	return code;
 }
 
-/* -s Module [Function [Argument...]] calls Module:Function([Argument...]), or with none
- * Module:Function(); Function is start when it is not given. */
+/* Run `-s Module [Function [Argument...]]`, which calls Module:Function([Argument...]), or
+ * Module:Function() if there are no arguments. Function defaults to start. */
 static int start(struct erl_host *h, const struct job *job)
 {
 	struct buf text;
@@ -220,8 +221,8 @@ static int run_jobs(struct erl_host *h, const struct erl *e)
 	return h->stopping ? h->exit_code : ERL_OK;
 }
 
-/* The name completed and the cookie found as a node does it: the flags become a node's
- * settings. An undistributed run needs no cookie. */
+/* Resolve the full node name and the cookie as a node would, by passing the flags to the
+ * configuration loader. No cookie is needed without distribution. */
 static enum status settle(const struct erl *e, struct config *c)
 {
 	char home[CONFIG_PATH_MAX + 8];

@@ -33,7 +33,8 @@ static int guard(struct cli *c, const struct own_node *n, int life)
 {
 	int code;
 
-	/* What a terminal tells all programs before it is not for these. */
+	/* Leave the foreground process group so that terminal signals such as SIGINT do not reach
+	 * the supervisor or the nodes. */
 	(void)setpgid(0, 0);
 	code = own_guard_run(c, n, life);
 	remove_all(n->dir);

@@ -1,10 +1,11 @@
-/* Nodes for this user alone: they listen on free loopback ports only, keep their state in a
- * temporary directory, and end with the process that started them, whatever becomes of that.
+/* A temporary single-user cluster for `erlmcp stdio` and `erlmcp serve`. Its nodes listen on free
+ * loopback ports, keep their state in a temporary directory, and stop when the process that started
+ * them exits for any reason.
  *
- *   erlmcp stdio, serve --pipe, which only tells its end--> guard --> node, or several
+ *   erlmcp stdio or serve --liveness pipe--> supervisor --> one or more nodes
  *
- * The guard has no threads and nothing else to do: it starts them, again too, ends them, and
- * removes what they leave. */
+ * The pipe carries no data; it closes when the parent exits. The supervisor is a dedicated
+ * single-threaded process that starts, restarts and stops the nodes and removes their files. */
 #ifndef CMD_ERLMCP_LOCAL_CLUSTER_H
 #define CMD_ERLMCP_LOCAL_CLUSTER_H
 
@@ -17,34 +18,41 @@ struct cli;
 
 enum { OWN_NODES_MAX = 9 };
 
+/* Parameters for local_cluster_start(). */
 struct own_node_config {
-	const char *name;      /* of its kind, in the names of nodes and directory */
-	const char *log_level; /* unless the user names one */
-	unsigned nodes;        /* one cluster of so many */
-	unsigned port;         /* of a single one for clients, if nobody has it; 0: any */
-	json_t *servers;       /* content of mcp_config; borrowed; NULL: as the user says */
-	const char *state;     /* default "state" of upstreams; borrowed; NULL: "session" */
+	const char *name;      /* used in node and directory names, e.g. "serve" */
+	const char *log_level; /* default, overridden by --log-level */
+	unsigned nodes;        /* cluster size */
+	unsigned port;         /* preferred HTTP port of a single-node cluster, or 0 for any */
+	/* Contents of the mcp_config file (borrowed), or NULL to use the user's setting. */
+	json_t *servers;
+	/* Default "state" setting of upstreams (borrowed), or NULL for "session". */
+	const char *state;
 };
 
+/* Handle to a temporary loopback cluster and the supervisor process that runs its nodes. */
 struct own_node {
-	pid_t guard;       /* 0: there is none */
-	int life;          /* our end of the pipe */
-	const char *state; /* from own_node_config */
+	pid_t guard;       /* 0 if the supervisor is not running */
+	int life;          /* write end of the liveness pipe; closing it stops the cluster */
+	const char *state; /* from local_cluster_config */
 	unsigned nodes;
-	unsigned ports[OWN_NODES_MAX]; /* of HTTP, at 127.0.0.1, 127.0.0.2 and so on */
+	unsigned ports[OWN_NODES_MAX]; /* node i listens on 127.0.0.(i + 1) */
 	char dir[64];
-	char url[64]; /* of the first one's MCP endpoint */
+	char url[64]; /* MCP endpoint of the first node */
 };
 
-/* Start it as the configuration says. An exit code: what failed was told on standard error. To be
- * called before there are threads. */
+/* Create the temporary directory, load c->config and fork the supervisor, which starts the nodes.
+ * *ret must be zeroed. Returns CLI_OK, or another exit code after printing the error to stderr.
+ * Must be called before any threads are created. */
 int own_node_start(struct cli *c, const struct own_node_config *config, struct own_node *ret);
-/* True: it ended by itself, and its exit code is there. Of several: all ended, since one could not
- * go on; who is killed or stopped starts again. */
+/* Check, without blocking, whether the cluster has exited. If so, reap the supervisor, store its
+ * exit code in *ret_code and return true. A multi-node cluster exits when a node exits with an
+ * error; nodes that are killed or stopped are restarted. */
 bool own_node_ended(struct own_node *n, int *ret_code);
-/* End it, and wait until nothing of it is left. */
+/* Stop the cluster and block until its processes have exited and its directory is removed. Does
+ * nothing if it is not running. */
 void own_node_stop(struct own_node *n);
-/* The process of the node with this number, from 0; 0: it does not run now. */
+/* Return the process ID of the node with the given zero-based index, or 0 if it is not running. */
 pid_t own_node_process(const struct own_node *n, unsigned number);
 
 #endif

@@ -14,14 +14,14 @@
 
 enum {
 	TEXT_MAX = 48,
-	PORT_TRIES = 100, /* for one that is free at all addresses */
+	PORT_TRIES = 100, /* attempts to find a port that is free on every node address */
 };
 
-/* What the options point to. */
+/* Storage for the values of the generated command-line options. */
 static struct {
 	const char *kind;
 	long owner;
-	char names[OWN_NODES_MAX * TEXT_MAX]; /* of all */
+	char names[OWN_NODES_MAX * TEXT_MAX]; /* all node names, comma-separated */
 	char name[TEXT_MAX];
 	char quorum[TEXT_MAX];
 	char dir[sizeof((struct own_node *)0)->dir + 16];
@@ -31,8 +31,8 @@ static struct {
 	char servers[sizeof((struct own_node *)0)->dir + 16];
 } texts;
 
-/* The socket that holds it is never closed, and does not listen: so a node may, and nobody is given
- * the port before. */
+/* The socket stays bound for the life of the process but never listens. A node can therefore still
+ * listen on the port, while the kernel will not assign it to another process. */
 unsigned own_port(unsigned host, unsigned wanted)
 {
 	union address address = address_loopback(host, (uint16_t)wanted);
@@ -47,7 +47,8 @@ unsigned own_port(unsigned host, unsigned wanted)
 	return address_port(&address);
 }
 
-/* The same at all addresses: these nodes have no EPMD to ask for it. */
+/* Reserve the same distribution port on every node address, since there is no EPMD to look ports
+ * up. Returns 0 on failure. */
 static unsigned common_port(unsigned nodes)
 {
 	for (unsigned i = 0; i < PORT_TRIES; i++) {
@@ -136,9 +137,9 @@ static bool add_options(struct cli *c, const struct own_node_config *config)
 
 	if (c->n_options + words + 2 > CLI_OPTIONS_MAX)
 		return false;
-	/* What the user says of its log is stronger. */
+	/* Put the default log level first so that the user's --log-level overrides it. */
 	memmove(c->options + 2, c->options, c->n_options * sizeof c->options[0]);
-	/* As in argv they are not const, and nobody changes them. */
+	/* As in argv, the option strings are not const but are never modified. */
 	memcpy(c->options, weak, sizeof weak);
 	c->n_options += 2;
 	memcpy(c->options + c->n_options, options, words * sizeof options[0][0]);

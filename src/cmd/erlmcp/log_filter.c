@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* "MCP server NAME" */
+/* Return the length of the "MCP server NAME" prefix of text. */
 static size_t subject(const char *text)
 {
 	const char *colon = strstr(text, ": ");
@@ -11,7 +11,8 @@ static size_t subject(const char *text)
 	return colon == NULL ? strlen(text) : (size_t)(colon - text);
 }
 
-/* Something is wrong with it: whatever was said before may be so again, and is worth saying. */
+/* Drop the history of the server named in text. After a warning, a repeat of an earlier message
+ * indicates a state change and must be shown. */
 static void forget(struct news *n, const char *text)
 {
 	const size_t len = subject(text);

@@ -1,5 +1,6 @@
-/* What of the logs of several nodes is worth a line to somebody who looks on: what they say of MCP
- * servers, and errors; once, though each node says it. That they miss each other is none. */
+/* Filters the merged logs of a local cluster for display on a terminal. Errors and messages about
+ * MCP servers are shown once, even if every node logs them. Other notices and warnings, such as
+ * those about unreachable peers, are suppressed. */
 #ifndef CMD_ERLMCP_LOG_FILTER_H
 #define CMD_ERLMCP_LOG_FILTER_H
 
@@ -7,16 +8,18 @@
 #include <stddef.h>
 
 enum {
-	NEWS_LINES_MAX = 64, /* that are known; with more some come twice */
+	NEWS_LINES_MAX = 64, /* history size; lines evicted from it may be shown again */
 	NEWS_TEXT_MAX = 256,
 };
 
+/* Ring buffer of recently shown log messages, used to suppress duplicates. */
 struct news {
 	char said[NEWS_LINES_MAX][NEWS_TEXT_MAX];
-	unsigned next; /* to be forgotten */
+	unsigned next; /* next slot to overwrite, modulo the history size */
 };
 
-/* line: as in a log, without its end. Begin with a zeroed struct. */
+/* Return true if the log line should be shown, and record it so that duplicates are suppressed.
+ * line has no trailing newline. The filter must be zeroed before first use. */
 bool news_is(struct news *n, const char *line);
 
 #endif

@@ -1,6 +1,5 @@
-/* bin/erlmcp: runs a node, and asks a running one.
- *
- * A table of verbs; running is in run.c, asking here. */
+/* Entry point of bin/erlmcp: the subcommand table and the commands that query a running node.
+ * Starting and stopping are in run.c. */
 #include <stdio.h>
 #include <string.h>
 
@@ -12,7 +11,7 @@
 #include "node/node.h"
 
 enum {
-	ASK_MS = 5000,   /* a fenced node, too, answers within a second */
+	ASK_MS = 5000,   /* even a fenced node replies within a second */
 	EVAL_MS = 60000, /* expressions may ping nodes and wait for the cluster */
 };
 
@@ -85,7 +84,7 @@ static int print(struct buf *b)
 	return ok ? CLI_OK : CLI_FAILED;
 }
 
-enum { TEXT_MAX = 1024 * 1024 }; /* the table of keys is a few pages */
+enum { TEXT_MAX = 1024 * 1024 }; /* ample for the settings reference */
 
 static int config_table(int argc, char **argv)
 {
@@ -125,7 +124,7 @@ static int config(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-/* The functions of the registry: known without a running node. */
+/* List the functions in the API registry. Does not need a running node. */
 static int functions(struct cli *c, int argc, char **argv)
 {
 	const char *words[2] = {NULL, NULL};

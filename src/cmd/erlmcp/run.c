@@ -1,4 +1,4 @@
-/* Starting and stopping a node: in the foreground, or detached. */
+/* Starts and stops a node, in the foreground or as a daemon. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -20,12 +20,12 @@
 #include "os/lockfile.h"
 
 enum {
-	UP_MS = 30000,   /* a node that does not answer by then did not come up */
-	ALONE_MS = 5000, /* a cluster of one serves by then */
-	STOP_MS = 30000, /* handing leadership over and flushing takes a moment */
+	UP_MS = 30000,   /* startup fails if the node does not respond in this time */
+	ALONE_MS = 5000, /* maximum wait for a single-node cluster to start serving */
+	STOP_MS = 30000, /* allows for leadership transfer and flushing */
 	ASK_MS = 5000,
 	POLL_MS = 20,
-	TAIL_MAX = 4096, /* of the log, shown when a start failed */
+	TAIL_MAX = 4096, /* bytes of the log to print when startup fails */
 };
 
 static void pause_ms(int ms)
@@ -44,7 +44,8 @@ static void log_diagnostics(const struct config *config, struct log *log)
 		         config->diagnostics[i].text);
 }
 
-/* As many as this process may have. False: a node cannot do with them. */
+/* Raise the file descriptor limit as far as allowed. Returns false if it is too low to run a
+ * node. */
 static bool take_descriptors(const struct node_config *v, struct log *log)
 {
 	const unsigned n = listener_descriptors();
@@ -79,7 +80,7 @@ int run_node(struct cli *c, bool detached)
 	char why[512];
 	int code;
 
-	/* Whoever read our output may be gone; that stops no node. */
+	/* A closed output pipe must not kill the node. */
 	(void)signal(SIGPIPE, SIG_IGN);
 	if (log_open(&how, &log, why, sizeof why) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: %s\n", why);
@@ -103,7 +104,7 @@ int run_foreground(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-/* What a node says of itself. */
+/* Result of pinging a node on its control socket. */
 enum life { LIFE_SILENT, LIFE_LOADING, LIFE_UP };
 
 static enum life ask_life(const struct cli *c, int timeout_ms)
@@ -124,8 +125,8 @@ static void log_path(const struct cli *c, const char *name, char *ret, size_t ca
 	(void)snprintf(ret, cap, "%s/%s", c->config.values.log_dir, name);
 }
 
-/* Leave the terminal. What is written to standard error from here on (a failed assertion, say)
- * goes to log/crash.log, made anew at each start. */
+/* Detach from the terminal. Later output to stderr, such as assertion failures, goes to
+ * log/crash.log, which is truncated at each start. */
 static bool detach(const struct cli *c)
 {
 	char path[CONFIG_PATH_MAX + 16];
@@ -167,7 +168,8 @@ static off_t size_of(const char *path)
 	return stat(path, &info) == 0 ? info.st_size : 0;
 }
 
-/* A cluster of its own serves a moment after its node is up: nobody else has to come first. */
+/* Wait for a single-node cluster to start serving, which happens shortly after startup. Returns
+ * immediately if the node has to wait for peers. */
 static void await_service(const struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
@@ -186,8 +188,8 @@ static void await_service(const struct cli *c)
 	}
 }
 
-/* Wait until the child is up or ends; while it says that it is loading, for as long as that takes.
- */
+/* Wait until the child is up or exits. The timeout does not run while the node reports that it is
+ * loading. */
 static int wait_up(const struct cli *c, pid_t child)
 {
 	const char *node = c->config.values.node_name;

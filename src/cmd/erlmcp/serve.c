@@ -1,5 +1,6 @@
-/* `erlmcp serve`: MCP servers behind one URL on this machine, without a file or a secret. The node
- * does the work, and its log tells how the servers are; here it is started and ended. */
+/* `erlmcp serve`: exposes MCP servers at one local URL, with no configuration file or secret
+ * required. This file starts and stops the local cluster; the nodes run the servers and log their
+ * status. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,9 +17,10 @@
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/serve_nodes.h"
 
-enum { LOOK_MS = 20 }; /* between two looks whether it listens */
+enum { LOOK_MS = 20 }; /* interval for checking whether the node is listening */
 
-/* Of a package or a script; "node -e" has a whole program there. */
+/* Return true if arg looks like a package or script name, rather than an option or inline code as
+ * in "node -e". */
 static bool is_name(const char *word)
 {
 	enum { NAME_MAX_BYTES = 100 };
@@ -30,7 +32,8 @@ static bool is_name(const char *word)
 	           len;
 }
 
-/* What a command is called in the log: a package or script that it runs, else itself. */
+/* Derive the server's name for the log: the package or script that the command runs, or else the
+ * command itself. */
 static const char *name_of(int argc, char **argv)
 {
 	const char *word = argv[0];
@@ -44,7 +47,8 @@ static const char *name_of(int argc, char **argv)
 	return slash == NULL || slash[1] == '\0' ? word : slash + 1;
 }
 
-/* A file with this command alone: its names stay as they are. NULL: it is no text. */
+/* Build an "mcpServers" document with this command as its only server and no name prefix. Returns
+ * NULL if an argument is not valid UTF-8. */
 static json_t *servers_of(int argc, char **argv)
 {
 	json_t *args = json_array();
@@ -84,7 +88,7 @@ static bool listens(unsigned port)
 	return does;
 }
 
-/* Until somebody ends it, or it ends by itself. Returns the exit code. */
+/* Wait until a termination signal arrives or the node exits. Returns the exit code. */
 static int watch(struct own_node *n, unsigned port)
 {
 	const struct timespec soon = {0, LOOK_MS * 1000000L};
@@ -114,7 +118,7 @@ static int watch(struct own_node *n, unsigned port)
 	return CLI_OK;
 }
 
-/* The port that is configured, or else the usual one, so that clients find it again. */
+/* Return the configured or default HTTP port, so that the URL stays the same between runs. */
 static unsigned usual_port(struct cli *c)
 {
 	const unsigned port = cli_load(c, CLI_ASK) == CLI_OK ? c->config.values.http_port : 0;
@@ -123,7 +127,7 @@ static unsigned usual_port(struct cli *c)
 	return port;
 }
 
-/* Words before "--", in pairs. False: they are none of these. */
+/* Parse the option-value pairs before "--". Returns false if one is unknown or invalid. */
 static bool read_words(int argc, char **argv, struct own_node_config *own, char **ret_file)
 {
 	for (int i = 0; i < argc; i += 2) {

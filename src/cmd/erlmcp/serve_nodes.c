@@ -12,14 +12,14 @@
 #include "net/listener.h"
 #include "os/loop.h"
 
-enum { LOOK_US = 200 * 1000 }; /* between two looks whether the nodes are there */
+enum { LOOK_US = 200 * 1000 }; /* interval for checking whether the cluster has exited */
 
 struct host {
 	struct loop *loop;
 	struct balancer *balancer;
 	struct own_node *nodes;
-	unsigned serving;              /* a bit each */
-	pid_t killable[OWN_NODES_MAX]; /* processes that were told; 0: none yet */
+	unsigned serving;              /* bit i is set while node i is serving */
+	pid_t killable[OWN_NODES_MAX]; /* last PID printed per node, or 0 */
 	bool over;
 	int code;
 };
@@ -38,7 +38,8 @@ static int64_t deadline_us(void *arg)
 	return now_us(arg) + LOOK_US;
 }
 
-/* Two are no majority without each other. */
+/* Print the commands for killing each node. A two-node cluster loses its quorum if either node is
+ * killed. */
 static void invite(struct host *h)
 {
 	const unsigned n = h->nodes->nodes;
@@ -53,7 +54,8 @@ static void invite(struct host *h)
 	(void)fflush(stdout);
 }
 
-/* One that did not serve for a moment, on a busy machine, was not away. */
+/* Report that a node is serving again, unless its PID is unchanged: on a busy machine a node can
+ * briefly stop serving without restarting. */
 static void greet(struct host *h, unsigned server)
 {
 	const pid_t pid = own_node_process(h->nodes, server);

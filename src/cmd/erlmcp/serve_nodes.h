@@ -1,12 +1,12 @@
-/* `erlmcp serve --nodes N`: a cluster on this machine behind one URL, for those who want to see a
- * node die. */
+/* `erlmcp serve --nodes N`: a local cluster behind one URL, for demonstrating failover. */
 #ifndef CMD_ERLMCP_SERVE_NODES_H
 #define CMD_ERLMCP_SERVE_NODES_H
 
 struct own_node;
 
-/* Balance between these nodes until somebody ends it, or they end by themselves; welcome is called
- * when clients may connect. Returns the exit code; the nodes are gone. */
+/* Run a load balancer for the cluster on 127.0.0.1:port until a termination signal arrives or the
+ * cluster exits. on_ready is called with the MCP URL once clients can connect. Stops the cluster
+ * and returns the exit code. */
 int serve_nodes(struct own_node *n, unsigned port, void (*welcome)(const char *url));
 
 #endif

@@ -1,5 +1,5 @@
-/* `erlmcp stdio`: an MCP client on standard input and output. All decisions are the bridge's; here
- * they meet the loop. */
+/* `erlmcp stdio`: serves an MCP client on stdin and stdout. The bridge implements the protocol
+ * logic; this file connects it to the event loop. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,9 +19,9 @@
 #include "os/stdio_stream.h"
 
 enum {
-	CONNECT_MS = 1500,    /* nodes are near */
-	UNSAID_MAX = 1 << 20, /* a client that reads so slowly is told more when it has that */
-	LAST_WORDS_MS = 1000, /* for a client to read what it was told, after the end */
+	CONNECT_MS = 1500,    /* nodes are assumed to be on a nearby network */
+	UNSAID_MAX = 1 << 20, /* pause reading while more bytes than this await stdout */
+	LAST_WORDS_MS = 1000, /* time for the client to read pending output at exit */
 };
 
 struct desk {
@@ -31,7 +31,7 @@ struct desk {
 	struct stdio *stdio;
 	struct own_node node;
 	int64_t ticked_ms;
-	int64_t over_ms; /* nothing is left to do but to write; 0: there is */
+	int64_t over_ms; /* time at which the final output drain began, or 0 */
 	int code;
 };
 
@@ -40,7 +40,8 @@ static int64_t now_us(void *arg)
 	struct timespec now;
 
 	(void)arg;
-	/* Includes suspend: the cluster expires request records while a laptop sleeps. */
+	/* CLOCK_BOOTTIME includes suspend, because the cluster expires call journals while a laptop
+	 * sleeps. */
 	(void)clock_gettime(CLOCK_BOOTTIME, &now);
 	return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
@@ -50,7 +51,7 @@ static int64_t now_ms(void)
 	return now_us(NULL) / 1000;
 }
 
-/* --- What happens ----------------------------------------------------------------------------- */
+/* --- Event callbacks ------------------------------------------------------------------------- */
 
 static void on_head(void *arg, uint64_t exchange, const struct http_client_head *h)
 {
@@ -106,7 +107,7 @@ static void on_signal(void *arg, int number)
 	on_output_broken(arg);
 }
 
-/* --- What is done ----------------------------------------------------------------------------- */
+/* --- Bridge actions -------------------------------------------------------------------------- */
 
 static void act(struct desk *d, const struct bridge_action *a)
 {
@@ -125,7 +126,7 @@ static void act(struct desk *d, const struct bridge_action *a)
 		stdio_say(d->stdio, a->text.at, a->text.len);
 		break;
 	case BRIDGE_WARN:
-		/* What is to be said of a node of our own it says itself. */
+		/* A local node logs its own problems. */
 		if (d->node.guard != 0)
 			break;
 		(void)fprintf(stderr, "erlmcp: %.*s", (int)a->text.len, (const char *)a->text.at);
@@ -134,7 +135,7 @@ static void act(struct desk *d, const struct bridge_action *a)
 		http_client_drop(d->http, a->exchange);
 		break;
 	case BRIDGE_ASK:
-		/* Without a little memory there is no service. */
+		/* The bridge cannot continue if this small allocation fails. */
 		if (http_client_ask(d->http, &request) != ST_OK)
 			abort();
 		break;
@@ -144,7 +145,8 @@ static void act(struct desk *d, const struct bridge_action *a)
 	}
 }
 
-/* A thread may wait for input that nobody wants, or for a client that reads nothing. */
+/* Stop the local node and the event loop. Exit immediately if an I/O thread is busy, since it could
+ * block forever on stdin or stdout. */
 static void finish(struct desk *d)
 {
 	own_node_stop(&d->node);
@@ -188,7 +190,7 @@ static int64_t deadline_us(void *arg)
 	return (d->ticked_ms + bridge_tick_ms(d->bridge)) * 1000;
 }
 
-/* --- Its life --------------------------------------------------------------------------------- */
+/* --- Startup --------------------------------------------------------------------------------- */
 
 static int serve(struct desk *d)
 {
@@ -203,7 +205,7 @@ static int serve(struct desk *d)
 	    .arg = d, .input = on_input, .ended = on_input_ended, .broken = on_output_broken};
 
 	(void)signal(SIGPIPE, SIG_IGN);
-	(void)listener_descriptors(); /* each request has a connection */
+	(void)listener_descriptors(); /* each request needs its own connection */
 	if (loop_new(&ops, &d->loop) != ST_OK ||
 	    http_client_open(loop_uv(d->loop), &nodes, &http, &d->http) != ST_OK ||
 	    stdio_open(loop_uv(d->loop), &stdio, &d->stdio) != ST_OK ||
@@ -218,8 +220,8 @@ static int serve(struct desk *d)
 	return d->code;
 }
 
-/* urls: separated by commas; changed. Returns how many there are; 0: something is wrong, and was
- * told. */
+/* Split a comma-separated URL list in place. Returns the number of URLs, or 0 after printing an
+ * error. */
 static size_t split(char *urls, const char *ret[BRIDGE_NODES_MAX])
 {
 	size_t n = 0;

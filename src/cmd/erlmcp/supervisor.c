@@ -21,18 +21,18 @@
 #include "node/node.h"
 
 enum {
-	STOP_MS = 5000,  /* they have nobody to hand over to */
-	AGAIN_MS = 1000, /* until a node starts again: the others shall have noticed */
-	LINE_MAX = 4096, /* of a log; longer ones come in pieces */
+	STOP_MS = 5000,  /* short, because no node remains to take over leadership */
+	AGAIN_MS = 1000, /* gives the other nodes time to detect the failure */
+	LINE_MAX = 4096, /* longer log lines are split */
 };
 
 struct life {
-	pid_t pid; /* 0: it does not run */
+	pid_t pid; /* 0 if not running */
 	int pidfd;
-	int log; /* what it says; -1: that goes to standard error by itself */
+	int log; /* pipe from the node's log, or -1 if it logs directly to stderr */
 	size_t len;
-	char line[LINE_MAX]; /* ... and has not ended */
-	int64_t again_ms;    /* when it starts again */
+	char line[LINE_MAX]; /* incomplete log line read so far */
+	int64_t again_ms;    /* monotonic time of the next start */
 };
 
 struct guard {
@@ -40,7 +40,7 @@ struct guard {
 	const struct own_node *n;
 	struct news news;
 	struct life lives[OWN_NODES_MAX];
-	bool over; /* all of them end */
+	bool over; /* all nodes are being stopped; do not restart any */
 	int code;
 };
 
@@ -52,9 +52,9 @@ static int64_t now_ms(void)
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* --- A node ----------------------------------------------------------------------------------- */
+/* --- Starting a node ------------------------------------------------------------------------- */
 
-/* What it has to say goes where the client collects such lines. */
+/* Entry point of a forked node. Redirects stdout to stderr, where MCP clients collect logs. */
 static int live(const struct guard *g, unsigned number, int log, pid_t guard)
 {
 	const int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -74,7 +74,8 @@ static int live(const struct guard *g, unsigned number, int log, pid_t guard)
 	return run_node(g->c, false);
 }
 
-/* Several say too much for one terminal, unless somebody wants to see it. */
+/* Filter the logs of a multi-node cluster, which would flood the terminal, unless the user passed
+ * --log-level. */
 static bool is_filtered(const struct guard *g)
 {
 	size_t levels = 0;
@@ -109,7 +110,7 @@ static void start(struct guard *g, unsigned number)
 	g->code = EXIT_START;
 }
 
-/* --- What it says ----------------------------------------------------------------------------- */
+/* --- Log forwarding -------------------------------------------------------------------------- */
 
 static void tell(struct guard *g, struct life *l)
 {
@@ -134,7 +135,7 @@ static void listen_to(struct guard *g, struct life *l)
 	}
 }
 
-/* --- Its end ---------------------------------------------------------------------------------- */
+/* --- Node exit ------------------------------------------------------------------------------- */
 
 static void bury(struct guard *g, unsigned number)
 {
@@ -161,9 +162,10 @@ static void bury(struct guard *g, unsigned number)
 	l->log = -1;
 }
 
-/* --- All of them ------------------------------------------------------------------------------ */
+/* --- Main loop ------------------------------------------------------------------------------- */
 
-/* Milliseconds until somebody starts again, or until `end`; -1: nobody does. */
+/* Return the milliseconds until the next restart or deadline_ms, whichever is earlier, or -1 if
+ * there is neither. */
 static int patience(const struct guard *g, int64_t end_ms)
 {
 	int64_t next_ms = end_ms;
@@ -177,8 +179,8 @@ static int patience(const struct guard *g, int64_t end_ms)
 	return next_ms <= now_ms() ? 0 : (int)(next_ms - now_ms());
 }
 
-/* Wait for something, and see to it. life: -1: it does not matter any more. False: the time is
- * over, or the pipe's other end is gone. */
+/* Wait for log output and node exits, and handle them. Pass -1 as liveness_fd to ignore the parent.
+ * Returns false if the deadline has passed, the parent has closed the pipe or poll() fails. */
 static bool turn(struct guard *g, int life, int64_t end_ms)
 {
 	struct pollfd files[1 + 2 * OWN_NODES_MAX] = {{.fd = life}};

@@ -1,4 +1,4 @@
-/* Backoff of connection attempts; see backoff.h. */
+/* Backoff for connection attempts; see backoff.h. */
 #include "erlang/dist/backoff.h"
 
 #include <assert.h>

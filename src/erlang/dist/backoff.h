@@ -1,35 +1,40 @@
-/* When to try to reach a node again: jittered exponential backoff that never gives up.
+/* Reconnection schedule for a peer: exponential backoff with jitter and no retry limit.
  *
- * The first retry comes after about 50 ms, so that a blip heals at once; the cap is low,
- * because a cluster of a few nodes is not a crowd, and a healed network should be noticed
- * soon. Evidence of life from the node (a connection, a refused one) starts it over. */
+ * The first retry follows within about 50 ms, to recover quickly from a transient failure. The cap
+ * is low because a small cluster cannot cause a connection storm, and a healed partition should be
+ * detected quickly. Evidence that the peer is alive, such as a connection (even a refused one),
+ * resets the backoff. */
 #ifndef ERLANG_DIST_BACKOFF_H
 #define ERLANG_DIST_BACKOFF_H
 
 #include <stdint.h>
 
 enum {
-	DIAL_FIRST_MS = 50, /* first retry */
-	DIAL_CAP_MS = 200,  /* longest wait between attempts */
+	DIAL_FIRST_MS = 50, /* backoff interval for the first retry */
+	DIAL_CAP_MS = 200,  /* maximum delay between attempts */
 	DIAL_CONNECT_MIN_MS = 100,
-	DIAL_CONNECT_MS = 300,    /* one attempt: a lost SYN is not worth the kernel's 1 s */
-	DIAL_HANDSHAKE_MS = 2000, /* from connected to authenticated */
+	DIAL_CONNECT_MS = 300,    /* retry a lost SYN sooner than the kernel's 1 s */
+	DIAL_HANDSHAKE_MS = 2000, /* time allowed from connection to authentication */
 };
 
+/* Backoff state for connection attempts to one peer. */
 struct dial {
-	unsigned failures; /* in a row */
-	int64_t next_ms;   /* no attempt before */
+	unsigned failures; /* consecutive failed attempts */
+	int64_t next_ms;   /* earliest time of the next attempt */
 };
 
+/* Initialize the backoff so that the first connection attempt is allowed at now_ms. */
 void dial_init(struct dial *d, int64_t now_ms);
-/* An attempt failed: wait between half and all of the present step. random: any number. */
+/* Record a failed connection attempt, and schedule the next one after 50% to 100% of the current
+ * backoff interval. random is any random value and supplies the jitter. */
 void dial_failed(struct dial *d, int64_t now_ms, uint64_t random);
-/* The node is alive: begin again at the first step, but at the soonest after it. */
+/* Reset the backoff and allow an immediate connection attempt. Call when the peer is known to be
+ * alive. */
 void dial_alive(struct dial *d, int64_t now_ms);
 
-/* How long to wait for a connection to a node that once took connect_ms to reach (negative:
- * never yet). A cut swallows the first packet: the shorter the wait, the sooner a healed
- * network is noticed. */
+/* Return the connect timeout for a peer whose previous connection took connect_ms to establish
+ * (negative if it has never connected). A partition drops the SYN, so a shorter timeout detects
+ * sooner that the partition has healed. */
 int64_t dial_patience(int64_t connect_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* Control messages; see control.h. */
+/* Erlang distribution control messages; see control.h. */
 #include "erlang/dist/control.h"
 
 #include <assert.h>
@@ -14,7 +14,8 @@ enum {
 	TAG_SMALL_TUPLE = 104,
 	TAG_BINARY = 109,
 	TAG_SMALL_ATOM_UTF8 = 119,
-	/* Old nodes keep 15 bits of a pid's number and 18 of a reference's first word. */
+	/* Older Erlang nodes preserve only 15 bits of a pid's ID and 18 bits of a reference's first
+	 * word. */
 	PID_BITS = 15,
 	REF_BITS = 18,
 };
@@ -95,7 +96,8 @@ void control_binary_head(uint8_t ret[CONTROL_BINARY_HEAD], size_t len)
 		ret[1 + i] = (uint8_t)(len >> (24 - 8 * i));
 }
 
-/* Take an atom that is exactly text; NULL: any atom. */
+/* Consume a SMALL_ATOM_UTF8_EXT atom and return true if it equals text. A NULL text matches any
+ * atom. */
 static bool take_atom(struct cursor *c, const char *text)
 {
 	const uint8_t *bytes;

@@ -1,5 +1,5 @@
-/* Control messages: what two connected nodes say to each other, and the pids and references
- * that stand for us. (erl_dist_protocol, "Control Messages") */
+/* Control messages of the Erlang distribution protocol, and the pids and references that this node
+ * uses in them. See "Control Messages" in erl_dist_protocol. */
 #ifndef ERLANG_DIST_CONTROL_H
 #define ERLANG_DIST_CONTROL_H
 
@@ -14,6 +14,7 @@ struct arena;
 struct term;
 struct link_body;
 
+/* Operation code of an Erlang distribution control message: the first element of its tuple. */
 enum control_op {
 	CONTROL_LINK = 1,
 	CONTROL_SEND = 2,
@@ -41,32 +42,44 @@ enum control_op {
 };
 
 enum {
-	/* The pid that stands for the node itself. */
+	/* Number of the pid that represents the node itself. */
 	CONTROL_PID_SELF = 1,
-	/* Pids of calls in progress begin here. */
+	/* First pid number used for calls in progress. */
 	CONTROL_PID_CALLS = 1000,
 };
-/* ... and here those at which we hear from processes of ours at the other side. */
+/* First number of the local pids that receive messages from processes this node spawned on a
+ * peer. */
 #define CONTROL_PID_OURS ((uint64_t)1 << 40)
 
-/* A node as the other side knows it: its name may be its loopback alias. */
+/* This node's Erlang identity as seen by one peer. The name may be the node's loopback alias. */
 struct control_self {
 	const char *node;
 	uint32_t creation;
 };
 
+/* Build the local Erlang pid with the given number, allocated in arena a. */
 const struct term *control_pid(struct arena *a, const struct control_self *self, uint64_t number);
+
+/* Build the local Erlang reference with the given number, allocated in arena a. */
 const struct term *control_ref(struct arena *a, const struct control_self *self, uint64_t number);
-/* The number of a pid or reference that is ours; false for anything else. */
+/* If t is a pid of the node self, store its number in *ret and return true. Inverse of
+ * dist_make_pid(). */
 bool control_pid_number(const struct term *t, const struct control_self *self, uint64_t *ret);
+
+/* If t is a reference of the node self, store its number in *ret and return true. Inverse of
+ * dist_make_ref(). */
 bool control_ref_number(const struct term *t, const struct control_self *self, uint64_t *ret);
 
-/* Messages between members: {REG_SEND, Pid, '', erlmcp} and a binary. The control part is the
- * same for all of a link; then comes the head of the binary, then its bytes. */
+/* Append to b the control tuple {REG_SEND, Pid, '', erlmcp} that starts every message between
+ * cluster members. It is the same for all messages on a link, and is followed by the payload as an
+ * Erlang binary; see dist_encode_binary_header(). */
 void control_member_head(struct buf *b, const struct control_self *self);
 enum { CONTROL_BINARY_HEAD = 5 };
+
+/* Write the external term format header (BINARY_EXT tag and length) for a binary of len bytes. */
 void control_binary_head(uint8_t ret[CONTROL_BINARY_HEAD], size_t len);
-/* The binary of such a message, borrowed; false when the message is anything else. */
+/* Extract the binary payload of a message between cluster members. *ret points into body. Returns
+ * false if body is any other kind of distribution message. */
 bool control_member_payload(const struct link_body *body, const uint8_t **ret, size_t *ret_len);
 
 #endif

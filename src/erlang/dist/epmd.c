@@ -1,4 +1,4 @@
-/* EPMD's protocol; see epmd.h. */
+/* EPMD protocol; see epmd.h. */
 #include "erlang/dist/epmd.h"
 
 #include <assert.h>
@@ -43,7 +43,7 @@ static void node_encode(struct buf *b, const struct epmd_node *n)
 	buf_bytes(b, n->extra, n->extra_len);
 }
 
-/* A name that fills the rest of the request. */
+/* Copy the rest of the request to ret as a NUL-terminated node name. */
 static enum status rest_name(struct cursor *c, char ret[EPMD_NAME_MAX])
 {
 	if (c->left == 0 || memchr(c->at, 0, c->left) != NULL)
@@ -172,7 +172,7 @@ enum status epmd_port_decode(const uint8_t *bytes, size_t len, struct epmd_node 
 		return ST_AGAIN;
 	if (result != 0)
 		return ST_NOT_FOUND;
-	/* Port to versions, then the two texts: all there, or wait for the rest. */
+	/* Wait until the fixed fields, the name and the extra data have all arrived. */
 	if (c.left < 10)
 		return ST_AGAIN;
 	name_len = (uint16_t)((unsigned)c.at[8] << 8 | c.at[9]);
@@ -185,7 +185,7 @@ enum status epmd_port_decode(const uint8_t *bytes, size_t len, struct epmd_node 
 	return node_decode(&c, ret);
 }
 
-/* One line "name NAME at port PORT". */
+/* Parse one line of a NAMES response, of the form "name NAME at port PORT". */
 static enum status names_line(const char *line, size_t len, struct epmd_node *ret)
 {
 	static const char between[] = " at port ";
@@ -219,7 +219,7 @@ enum status epmd_names_next(const uint8_t *bytes, size_t len, size_t *at, struct
 	enum status st;
 
 	if (*at == 0)
-		*at = 4; /* the port of EPMD itself */
+		*at = 4; /* skip EPMD's own port number */
 	if (*at >= len)
 		return ST_NOT_FOUND;
 	line = (const char *)bytes + *at;
@@ -259,8 +259,8 @@ static struct epmd_entry *entry_by_conn(struct epmd_server *s, uint64_t conn)
 	return NULL;
 }
 
-/* "If both the node and EPMD support distribution version 6 then the response is
- * ALIVE2_X_RESP, otherwise it is the older ALIVE2_RESP." */
+/* Append the response to a registration: ALIVE2_X_RESP if the node supports distribution version 6,
+ * otherwise the older ALIVE2_RESP. */
 static void alive_answer(struct buf *out, const struct epmd_node *n, bool ok, uint32_t creation)
 {
 	bool wide = n->highest >= DIST_VERSION_HIGH;
@@ -288,7 +288,7 @@ static enum status step_alive(struct epmd_server *s, const struct epmd_caller *c
 	}
 	e->conn = caller->conn;
 	e->node = *n;
-	/* 0 to 3 are the creations of nodes from before version 6. */
+	/* Creation numbers 0 to 3 belong to nodes older than distribution version 6. */
 	alive_answer(out, n, true, caller->creation < 4 ? 4 : caller->creation);
 	*ret = EPMD_AFTER_KEEP;
 	return ST_OK;
@@ -329,7 +329,8 @@ static enum epmd_after step_kill(struct epmd_server *s, const struct epmd_caller
 	return obey ? EPMD_AFTER_QUIT : EPMD_AFTER_CLOSE;
 }
 
-/* Taking a live node's name away is refused: only its own connection may do that. */
+/* Handle a STOP request without unregistering the name. Only closing the owning connection removes
+ * a registration. */
 static void step_stop(struct epmd_server *s, const char *name, struct buf *out)
 {
 	if (entry_by_name(s, name) == NULL)

@@ -1,4 +1,4 @@
-/* Terms of the external format, copied with their atoms filled in; see etf.h. */
+/* Expansion of atom cache references in external term format; see etf.h. */
 #include "erlang/dist/etf.h"
 
 #include <assert.h>
@@ -39,11 +39,11 @@ enum {
 	VERSION = 131,
 };
 
-/* A fun states its size, which changes with its atoms: it is patched when its last term has
- * been copied. */
+/* An Erlang fun (NEW_FUN_EXT) that is being copied. Expanding atoms changes its encoded size, so
+ * the size field is patched after its last subterm has been copied. */
 struct open_fun {
-	size_t size_at; /* where in out its size stands */
-	uint64_t until; /* terms still to come when it ends */
+	size_t size_at; /* offset of the size field in the output */
+	uint64_t until; /* value of copier.pending at which the fun is complete */
 };
 
 struct copier {
@@ -65,7 +65,7 @@ static enum status raw(struct copier *k, size_t len)
 	return st;
 }
 
-/* A length of width bytes and that many bytes plus extra. */
+/* Copy a big-endian length prefix of width bytes, followed by length + extra bytes of data. */
 static enum status sized(struct copier *k, unsigned width, size_t extra)
 {
 	struct cursor probe = *k->c;
@@ -101,7 +101,7 @@ static enum status atom_ref(struct copier *k)
 	return ST_OK;
 }
 
-/* An atom with its tag. */
+/* Copy an atom, including its tag, and expand it if it is a cache reference. */
 static enum status atom(struct copier *k)
 {
 	uint8_t tag;
@@ -123,7 +123,7 @@ static enum status atom(struct copier *k)
 	}
 }
 
-/* A node name and len more bytes. */
+/* Copy the node name atom of a pid, port or reference, and the len bytes that follow it. */
 static enum status node_then(struct copier *k, size_t len)
 {
 	enum status st = atom(k);
@@ -145,8 +145,9 @@ static enum status reference(struct copier *k, uint8_t tag)
 	return node_then(k, (tag == TAG_NEWER_REF ? 4U : 1U) + 4U * words);
 }
 
-/* A count of width bytes, each counting for several terms, plus some. Every term takes a byte
- * at least, so a count beyond the bytes left is a lie. */
+/* Copy the width-byte element count of a tuple, list or map, and add count * terms_per_item +
+ * extra_terms to the pending terms. Every term occupies at least one byte, so a total above the
+ * remaining input size is malformed. */
 static enum status container(struct copier *k, unsigned width, unsigned each, unsigned more)
 {
 	struct cursor probe = *k->c;
@@ -168,8 +169,8 @@ static enum status container(struct copier *k, unsigned width, unsigned each, un
 	return ST_OK;
 }
 
-/* Size, arity, unique, index, number of free variables; then module, old index, old unique,
- * pid and the free variables as terms. */
+/* Copy the fixed fields of a NEW_FUN_EXT (Size, Arity, Uniq, Index, NumFree), and add Module,
+ * OldIndex, OldUniq, Pid and the free variables to the pending terms. */
 static enum status fun(struct copier *k)
 {
 	struct cursor probe;

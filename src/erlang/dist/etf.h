@@ -1,8 +1,9 @@
-/* Makes messages with a distribution header readable by everyone else.
+/* Converts terms that follow an Erlang distribution header to standalone external term format
+ * (ETF).
  *
- * Behind such a header terms have no version byte, and atoms may be one-byte references to the
- * header's list. etf_copy() copies one term and puts the atoms in place of the references. It
- * knows the extents of all tags and checks them, nothing more; it does not recurse. */
+ * Such terms have no version byte, and their atoms may be one-byte references into the header's
+ * atom list. etf_copy_term() copies a term and expands those references. It validates only the
+ * encoded length of each term, and does not recurse. */
 #ifndef ERLANG_DIST_ETF_H
 #define ERLANG_DIST_ETF_H
 
@@ -13,13 +14,16 @@
 #include "base/cursor.h"
 #include "base/status.h"
 
-/* The atoms that a header announced, by their place in it; borrowed. */
+/* The atoms listed in a distribution header, indexed by ATOM_CACHE_REF value. The strings are
+ * borrowed. */
 struct etf_refs {
 	const char *const *atoms;
 	size_t n;
 };
 
-/* Copy one term, version byte in front, from the cursor to out. */
+/* Copy one Erlang term from c to out, prepending the ETF version byte and replacing atom cache
+ * references with atoms from refs. Returns ST_MALFORMED for an invalid term, ST_LIMIT if funs are
+ * nested too deeply, or else the status of out. */
 CHECKED enum status etf_copy(struct cursor *c, const struct etf_refs *refs, struct buf *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* The distribution handshake; see handshake.h. */
+/* Erlang distribution handshake; see handshake.h. */
 #include "erlang/dist/handshake.h"
 
 #include <assert.h>
@@ -83,7 +83,8 @@ enum status handshake_digest(const char *cookie, uint32_t challenge, uint8_t ret
 	return ST_OK;
 }
 
-/* The packet length is filled in by packet_end(). */
+/* Start a packet with a placeholder length. Pass the returned offset to packet_end(), which fills
+ * in the length. */
 static size_t packet_begin(struct buf *out, char tag)
 {
 	buf_u16(out, 0);
@@ -152,8 +153,9 @@ static void write_challenge(struct handshake *h, struct buf *out)
 	packet_end(out, begin);
 }
 
-/* The name of version 5: no length, 32 bits of flags; those who know version 6 say so there
- * and complete flags and creation later. */
+/* Parse a version 5 name message, which has no name length and only 32 flag bits. A peer that
+ * supports version 6 indicates this in the flags, and sends the remaining flags and its creation
+ * later. */
 static enum status read_old_name(struct handshake *h, struct cursor *c)
 {
 	uint16_t version;
@@ -181,7 +183,7 @@ static enum status read_new_name(struct handshake *h, struct cursor *c)
 
 static bool flags_suffice(uint64_t flags, uint64_t mandatory)
 {
-	/* "Introduced in OTP 25 to stand for all mandatory flags of OTP 25." */
+	/* DFLAG_MANDATORY_25_DIGEST implies all flags that are mandatory in OTP 25. */
 	if (flags & DFLAG_MANDATORY_25_DIGEST)
 		flags |= DIST_FLAGS_MANDATORY_25;
 	return (flags & mandatory) == mandatory;
@@ -204,7 +206,7 @@ static enum status read_name(struct handshake *h, struct cursor *c, uint8_t tag,
 		h->peer[0] = '\0';
 		return failed(h, ST_MALFORMED, "its node name is not of the form name@host");
 	}
-	/* An old-form name carries the low half of the flags only. */
+	/* A version 5 name message carries only the low 32 flag bits. */
 	if (!flags_suffice(h->peer_flags,
 	                   h->old_name ? (uint64_t)DFLAG_HANDSHAKE_23 : DIST_FLAGS_MANDATORY_25)) {
 		write_status(out, "not_allowed");
@@ -269,7 +271,8 @@ static bool rest_is(const struct cursor *c, const char *text)
 	return c->left == strlen(text) && memcmp(c->at, text, c->left) == 0;
 }
 
-/* "true: the connecting node has lost the old connection and wants this one." */
+/* Handle the peer's reply to the "alive" status. "true" means that it has lost the old connection
+ * and wants to continue with this one. */
 static enum status read_alive(struct handshake *h, struct cursor *c, uint8_t tag, struct buf *out)
 {
 	if (tag != 's' || !rest_is(c, "true"))
@@ -293,7 +296,7 @@ static enum status read_complement(struct handshake *h, struct cursor *c, uint8_
 	return ST_OK;
 }
 
-/* Compare their digest of our challenge; the time it takes tells nothing. */
+/* Verify the peer's digest of our challenge, using a constant-time comparison. */
 static enum status check_digest(struct handshake *h, const uint8_t *theirs)
 {
 	uint8_t digest[DIGEST_LEN];
@@ -327,7 +330,8 @@ static enum status read_reply(struct handshake *h, struct cursor *c, uint8_t tag
 	    cursor_bytes(c, DIGEST_LEN, &digest) != ST_OK || c->left != 0)
 		return failed(h, ST_MALFORMED, "malformed handshake: digest expected");
 	st = check_digest(h, digest);
-	/* Erlang only hangs up, and takes any word here for that: ours know why. */
+	/* Send the reason so that erlmcp peers can report it. Erlang/OTP would just disconnect, and
+	 * treats any status here as a disconnect. */
 	if (h->refusal != REFUSAL_NONE)
 		write_status(out, refusal_word(h->refusal));
 	if (st != ST_OK)

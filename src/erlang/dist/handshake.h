@@ -1,21 +1,24 @@
-/* The distribution handshake, version 6 (OTP 23 and later), both sides of it.
+/* Both sides of the Erlang distribution handshake, version 6 (OTP 23 and later).
  *
- *     connecting side A                      accepting side B
- *     'N' flags creation name  ──────────►
- *                              ◄──────────   's' ok | ok_simultaneous | nok | not_allowed | alive
- *     (after alive) 's' true   ──────────►
- *                              ◄──────────   'N' flags challenge creation name
- *     (after 'n': 'c' ...)     ──────────►
- *     'r' challenge digest     ──────────►
- *                              ◄──────────   'a' digest, or 's' wrong_cookie | duplicate_name
+ *   initiator A                          acceptor B
+ *   'N' flags creation name  ──────────►
+ *                            ◄────────── 's' ok | ok_simultaneous | nok |
+ *                            not_allowed | alive
+ *   (after alive) 's' true   ──────────►
+ *                            ◄────────── 'N' flags challenge creation name
+ *   (after 'n': 'c' ...)     ──────────►
+ *   'r' challenge digest     ──────────►
+ *                            ◄────────── 'a' digest, or 's' wrong_cookie |
+ *                            duplicate_name
  *
- * Packets carry a 16-bit length. The digest is MD5 of the cookie and the other side's
- * challenge in decimal: B learns that A knows the cookie before A learns it of B. Erlang ends a
- * connection with a wrong one without a word; we say why, so that the refused node can tell its
- * operator, and an Erlang node takes that for the end, too. The module around it decides whom to
- * accept: the step that reads the name stops in HANDSHAKE_DECIDE until handshake_decide() is
- * called, and the step that checks the digest in HANDSHAKE_VERIFIED until handshake_confirm() is.
- */
+ * Packets have a 16-bit length prefix. The digest is the MD5 of the cookie followed by the other
+ * side's challenge in decimal. B authenticates A before A authenticates B. On a wrong digest,
+ * Erlang/OTP closes the connection silently. erlmcp first sends the reason, so that the rejected
+ * node can report it; an Erlang node treats that packet as a failed handshake too.
+ *
+ * The caller decides which peers to accept. After reading the name, the handshake pauses in
+ * HANDSHAKE_WAIT_DECISION until handshake_decide() is called. After verifying the digest, it pauses
+ * in HANDSHAKE_VERIFIED until handshake_confirm() is called. */
 #ifndef ERLANG_DIST_HANDSHAKE_H
 #define ERLANG_DIST_HANDSHAKE_H
 
@@ -54,15 +57,15 @@
 #define DFLAG_V4_NC               ((uint64_t)1 << 34)
 #define DFLAG_ALIAS               ((uint64_t)1 << 35)
 
-/* What OTP 25 insists on. */
+/* Distribution flags that OTP 25 requires. */
 #define DIST_FLAGS_MANDATORY_25                                                          \
 	(DFLAG_EXTENDED_REFERENCES | DFLAG_FUN_TAGS | DFLAG_EXTENDED_PIDS_PORTS |        \
 	 DFLAG_UTF8_ATOMS | DFLAG_NEW_FUN_TAGS | DFLAG_BIG_CREATION | DFLAG_NEW_FLOATS | \
 	 DFLAG_MAP_TAG | DFLAG_EXPORT_PTR_TAG | DFLAG_BIT_BINARIES | DFLAG_HANDSHAKE_23)
-/* What OTP 26 and 27 insist on besides. */
+/* Additional distribution flags that OTP 26 and 27 require. */
 #define DIST_FLAGS_MANDATORY_26 (DFLAG_V4_NC | DFLAG_UNLINK_ID)
-/* What this node announces. Never DFLAG_PUBLISHED: visible nodes take part in global, which
- * may disconnect nodes to prevent overlapping partitions. */
+/* Distribution flags that this node advertises. DFLAG_PUBLISHED is omitted because visible nodes
+ * take part in OTP's `global`, which may disconnect nodes to prevent overlapping partitions. */
 #define DIST_FLAGS_SELF                                                                  \
 	(DIST_FLAGS_MANDATORY_25 | DIST_FLAGS_MANDATORY_26 | DFLAG_MANDATORY_25_DIGEST | \
 	 DFLAG_DIST_MONITOR | DFLAG_DIST_MONITOR_NAME | DFLAG_UNICODE_IO |               \
@@ -70,81 +73,93 @@
 	 DFLAG_FRAGMENTS | DFLAG_SPAWN | DFLAG_ALIAS)
 
 enum handshake_state {
-	HANDSHAKE_NAME,       /* accepting: their name is awaited */
-	HANDSHAKE_DECIDE,     /* accepting: handshake_decide() is awaited */
-	HANDSHAKE_ALIVE,      /* accepting: told that an old connection lives; insist or not? */
-	HANDSHAKE_COMPLEMENT, /* accepting: the rest of an old-form name is awaited */
-	HANDSHAKE_REPLY,      /* accepting: their digest is awaited */
-	HANDSHAKE_VERIFIED,   /* accepting: they know the cookie; handshake_confirm() is awaited */
-	HANDSHAKE_STATUS,     /* connecting: their verdict is awaited */
-	HANDSHAKE_CHALLENGE,  /* connecting: their challenge is awaited */
-	HANDSHAKE_ACK,        /* connecting: their digest is awaited */
-	HANDSHAKE_DONE,       /* both know each other */
+	HANDSHAKE_NAME,       /* acceptor: waiting for the peer's name */
+	HANDSHAKE_DECIDE,     /* acceptor: waiting for handshake_decide() */
+	HANDSHAKE_ALIVE,      /* acceptor: sent "alive"; waiting for "true" or "false" */
+	HANDSHAKE_COMPLEMENT, /* acceptor: waiting for the rest of a version 5 name */
+	HANDSHAKE_REPLY,      /* acceptor: waiting for the peer's digest */
+	HANDSHAKE_VERIFIED,   /* acceptor: cookie verified; waiting for handshake_confirm() */
+	HANDSHAKE_STATUS,     /* initiator: waiting for the peer's status */
+	HANDSHAKE_CHALLENGE,  /* initiator: waiting for the peer's challenge */
+	HANDSHAKE_ACK,        /* initiator: waiting for the peer's digest */
+	HANDSHAKE_DONE,       /* both sides are authenticated */
 	HANDSHAKE_FAILED,
 	HANDSHAKE_STATES,
 };
 
+/* The acceptor's decision on an incoming distribution connection, sent as the handshake status. */
 enum handshake_verdict {
 	HANDSHAKE_OK,
-	HANDSHAKE_OK_SIMULTANEOUS, /* take this one; our own attempt is given up */
-	HANDSHAKE_NOK,             /* our own attempt goes on */
+	HANDSHAKE_OK_SIMULTANEOUS, /* accept, and abandon our own outgoing attempt */
+	HANDSHAKE_NOK,             /* reject, because our own outgoing attempt continues */
 	HANDSHAKE_NOT_ALLOWED,
-	HANDSHAKE_IS_ALIVE, /* a connection to that node is already up */
+	HANDSHAKE_IS_ALIVE, /* a connection to that node already exists */
 };
 
-/* What a handshake starts from. */
+/* Parameters for starting an Erlang distribution handshake. */
 struct handshake_start {
-	const char *self;   /* our node name */
-	const char *cookie; /* borrowed as long as the handshake */
-	const char *peer;   /* connecting: who is expected there; accepting: NULL */
-	uint32_t creation;  /* ours */
+	const char *self;   /* local node name */
+	const char *cookie; /* borrowed; must outlive the handshake */
+	const char *peer;   /* expected peer name when connecting; NULL when accepting */
+	uint32_t creation;  /* creation number of the local node */
 	uint32_t challenge; /* a secret random number */
 };
 
+/* State of the Erlang distribution handshake on one connection. */
 struct handshake {
-	enum handshake_state state; /* moved only by handshake_move() */
-	char self[DIST_NAME_MAX];   /* the name that we present */
-	char peer[DIST_NAME_MAX];   /* theirs; "" until known */
+	enum handshake_state state; /* changed only by handshake_transition() */
+	char self[DIST_NAME_MAX];   /* local node name presented to the peer */
+	char peer[DIST_NAME_MAX];   /* peer's node name; empty until known */
 	const char *cookie;         /* the shared secret */
-	uint32_t creation;          /* ours */
-	uint32_t challenge;         /* that they must answer */
-	uint32_t peer_challenge;    /* that we must answer */
-	uint64_t peer_flags;        /* theirs, all of them */
-	uint32_t peer_creation;     /* theirs */
-	bool old_name;              /* they sent the old form of the name */
-	bool wants_name;            /* they have only a host and ask us for a name */
-	bool simultaneous;          /* connecting: they gave their own attempt up for this one */
-	const char *why;            /* after a failure: static text */
-	enum node_refusal refusal;  /* ... that will not pass by itself */
+	uint32_t creation;          /* creation number of the local node */
+	uint32_t challenge;         /* challenge sent to the peer */
+	uint32_t peer_challenge;    /* challenge received from the peer */
+	uint64_t peer_flags;        /* all DFLAG_* bits that the peer advertised */
+	uint32_t peer_creation;     /* creation number of the peer */
+	bool old_name;              /* peer sent the version 5 name message */
+	bool wants_name;            /* peer requested a dynamic name (DFLAG_NAME_ME) */
+	bool simultaneous;          /* initiator: peer abandoned its own attempt for this one */
+	const char *why;            /* static error message, set on failure */
+	enum node_refusal refusal;  /* cause of a failure that retrying will not fix */
 };
 
-/* Accepting side: waits for a name. */
+/* Initialize h for an incoming distribution connection. It then waits for the peer's name. */
 void handshake_accept(struct handshake *h, const struct handshake_start *start);
-/* Connecting side: writes our name. */
+/* Initialize h for an outgoing distribution connection, and append the initial name packet to
+ * out. */
 void handshake_connect(struct handshake *h, const struct handshake_start *start, struct buf *out);
 
-/* Digest one packet (without its length) and write what follows. After any failure h->why says
- * what was wrong and the connection must be closed; out may hold a last word to be sent. */
+/* Process one handshake packet, without its length prefix, and append any response to out. On
+ * failure, h->error gives the reason; the caller should send any final packet in out and must close
+ * the connection. */
 CHECKED enum status handshake_packet(struct handshake *h, const uint8_t *bytes, size_t len,
                                      struct buf *out);
 
-/* In HANDSHAKE_DECIDE: what becomes of the caller h->peer. self: the name that it knows us by.
- * given: a name for a caller that wants one, else NULL. */
+/* Accept or reject the connecting node h->peer, and append the resulting packets to out. Requires
+ * state HANDSHAKE_WAIT_DECISION.
+ *
+ * self is the name by which the peer knows this node. assigned_name is the name for a peer that
+ * requested a dynamic one, or NULL. Returns ST_EXISTS for HANDSHAKE_NOK, ST_REFUSED for
+ * HANDSHAKE_NOT_ALLOWED, and ST_OK otherwise. */
 CHECKED enum status handshake_decide(struct handshake *h, enum handshake_verdict verdict,
                                      const char *self, const char *given, struct buf *out);
 
-/* In HANDSHAKE_VERIFIED: tell the caller that it is connected. Until then it only waits. */
+/* Complete an incoming handshake by appending the challenge acknowledgment, which the peer is
+ * waiting for, to out. Requires state HANDSHAKE_VERIFIED. */
 CHECKED enum status handshake_confirm(struct handshake *h, struct buf *out);
 
-/* In HANDSHAKE_VERIFIED: a live node has the caller's name. Tells it so. */
+/* Fail an incoming handshake because a running node already has the peer's name, and append the
+ * duplicate_name status to out. Requires state HANDSHAKE_VERIFIED. */
 void handshake_refuse_name(struct handshake *h, struct buf *out);
 
-/* MD5 of the cookie and the challenge in decimal. */
+/* Compute the handshake digest: the MD5 of the cookie followed by the challenge in decimal. Fails
+ * with ST_NOMEM, or ST_UNSUPPORTED if MD5 is unavailable. */
 CHECKED enum status handshake_digest(const char *cookie, uint32_t challenge, uint8_t ret[16]);
 
-/* Whether a text is a node name that we can live with: name@host of printable bytes. */
+/* Return true if name is a valid Erlang node name: of the form name@host, shorter than
+ * DIST_NAME_MAX, and free of spaces and control characters. */
 bool dist_name_valid(const char *name);
-/* The part behind the @, or "". */
+/* Return a pointer to the host part of a name@host node name, or "" if it contains no @. */
 const char *dist_name_host(const char *name);
 
 #endif

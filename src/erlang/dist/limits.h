@@ -1,68 +1,76 @@
-/* Limits of the distribution and of EPMD, each with its reason. */
+/* Limits for Erlang distribution and EPMD, with their rationale. Sizes are in bytes. */
 #ifndef ERLANG_DIST_LIMITS_H
 #define ERLANG_DIST_LIMITS_H
 
 enum {
-	/* A node name with its NUL. OTP allows 255 characters. */
+	/* Maximum size of a node name, including the NUL. OTP allows 255 characters. */
 	DIST_NAME_MAX = 256,
-	/* A cookie with its NUL: it is an atom, 255 characters. */
+	/* Maximum size of a cookie, including the NUL. A cookie is an atom of up to 255
+	 * characters. */
 	DIST_COOKIE_MAX = 256,
-	/* One handshake packet: a name and less than 40 bytes around it. */
+	/* Maximum size of a handshake packet: a node name plus fewer than 40 bytes. */
 	HANDSHAKE_PACKET_MAX = 512,
-	/* Connections that have not proved their cookie: from one address, and in all. Several
-	 * times what is accepted in a turn: a peer that filled the backlog in vain while this
-	 * process slept has hung up on these by the next one. */
+	/* Maximum number of unauthenticated connections, per source address and in total. This is
+	 * several times the number accepted per loop iteration: connections that a peer abandoned
+	 * in the backlog while this process was stalled are seen to be closed by the next
+	 * iteration. */
 	DIST_STRANGERS_PER_ADDRESS = 80,
 	DIST_STRANGERS_MAX = 256,
 
-	/* One EPMD request: two texts of at most EPMD_NAME_MAX and less than 20 bytes. */
+	/* Maximum size of an EPMD request: two strings of up to EPMD_NAME_MAX plus fewer than 20
+	 * bytes. */
 	EPMD_REQUEST_MAX = 2048,
 	EPMD_NAME_MAX = 256,
-	/* Extra data of a registration: nobody sends any; kept and given back unseen. */
+	/* Maximum size of the Extra field of a registration. Unused in practice; stored and
+	 * returned unchanged. */
 	EPMD_EXTRA_MAX = 64,
-	/* Names registered at once. A host runs a handful of nodes. */
+	/* Maximum number of registered names. A host typically runs only a few nodes. */
 	EPMD_ENTRIES_MAX = 128,
-	/* An answer: all names, each a line of less than 320 bytes. */
+	/* Maximum size of an EPMD response. The largest lists all names, at under 320 bytes
+	 * each. */
 	EPMD_ANSWER_MAX = 64 * 1024,
 
-	/* One frame on an established link. Peers that know fragments send 64 KiB; others (libei)
-	 * send whole messages. */
+	/* Maximum size of a frame on an established link. Peers that support fragmentation send 64
+	 * KiB frames; others (libei) send whole messages. */
 	LINK_FRAME_MAX = 16 * 1024 * 1024,
-	/* One message put together from fragments. */
+	/* Maximum size of a message reassembled from fragments. */
 	LINK_MESSAGE_MAX = 64 * 1024 * 1024,
-	/* Messages of one peer that are being put together at once, and their bytes. */
+	/* Maximum number and total size of partially reassembled messages per peer. */
 	LINK_PARTIALS_MAX = 64,
 	LINK_PARTIAL_BYTES_MAX = 128 * 1024 * 1024,
-	/* Atoms that a dist header may announce: the protocol's own sizes. */
+	/* Atom cache size and maximum atom references per distribution header, both fixed by the
+	 * protocol. */
 	LINK_CACHE_ENTRIES = 2048,
 	LINK_HEADER_REFS_MAX = 255,
-	/* A message is cut into pieces of this size: at 100 Mbit/s one delays a heartbeat by
-	 * little more than a millisecond. */
+	/* Fragment size for outgoing messages. At 100 Mbit/s, one fragment delays a heartbeat by
+	 * just over a millisecond. */
 	LINK_FRAGMENT = 16 * 1024,
-	/* Control part of a message that we send: two node names and three numbers. */
+	/* Maximum size of an outgoing control message: two node names and three numbers. */
 	LINK_CONTROL_MAX = 4 * 1024,
-	/* Queued bytes by class; more is ST_BUSY. */
+	/* Maximum queued bytes per priority class. Further sends fail with ST_BUSY. */
 	LINK_URGENT_MAX = 4 * 1024 * 1024,
 	LINK_NORMAL_MAX = 64 * 1024 * 1024,
 	LINK_BULK_MAX = 64 * 1024 * 1024,
-	/* Pieces given to one write: half of the system's IOV_MAX. */
+	/* Maximum number of buffers per write: half of the system's IOV_MAX. */
 	LINK_CHUNKS_MAX = 512,
-	/* Bytes given to one write, so that a later urgent message waits for few. */
+	/* Maximum bytes per write, which bounds the delay of an urgent message queued afterward. */
 	LINK_WRITE_MAX = 64 * 1024,
 
-	/* Bytes on their way in the network: at least as many as 8 Mbit/s carry in a quarter of the
-	 * shortest election timeout, at most what a fast line carries between two looks. */
+	/* Bounds of the send window (bytes in flight). The minimum is what 8 Mbit/s carries in a
+	 * quarter of the shortest election timeout; the maximum is what a fast network carries
+	 * between two window checks. */
 	LINK_ROOM_MIN = 64 * 1024,
 	LINK_ROOM_MAX = 16 * 1024 * 1024,
-	/* What a packet may wait for those before it: less than the time between two heartbeats. */
+	/* Acceptable queuing delay for a packet; shorter than the heartbeat interval. The send
+	 * window shrinks when this is exceeded. */
 	LINK_LATE_US = 20000,
 
-	/* Depth of funs inside funs inside a message. */
+	/* Maximum nesting depth of funs in a message. */
 	ETF_FUNS_MAX = 16,
 
-	/* Unanswered calls of one peer. */
+	/* Maximum number of pending calls per peer. */
 	SERVICE_CALLS_MAX = 1024,
-	/* Memory that one message of a foreign node may take when decoded. */
+	/* Maximum memory for decoding one message from a node outside the cluster. */
 	SERVICE_ARENA_MAX = 256 * 1024 * 1024,
 };
 

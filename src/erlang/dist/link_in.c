@@ -1,4 +1,4 @@
-/* Frames, headers and fragments, receiving; see link_in.h. */
+/* Frame parsing, atom cache and fragment reassembly. See link_in.h. */
 #include "erlang/dist/link_in.h"
 
 #include <assert.h>
@@ -18,13 +18,13 @@ enum {
 	FRAME_HEAD = 4,
 };
 
-/* A message of which not all pieces have come. */
+/* A fragmented message that is being reassembled. */
 struct link_partial {
 	struct link_partial *next;
-	uint64_t sequence; /* names the message */
-	uint64_t fragment; /* number of the last piece; 1 is the last of all */
-	struct buf bytes;  /* joined so far */
-	size_t n_atoms;    /* announced with the first piece */
+	uint64_t sequence; /* sequence ID, shared by all its fragments */
+	uint64_t fragment; /* latest fragment ID received; counts down to 1 */
+	struct buf bytes;  /* data received so far */
+	size_t n_atoms;    /* atom references in the first fragment's header */
 	const char *atoms[];
 };
 
@@ -103,14 +103,15 @@ static enum status cache_put(struct link_in *in, size_t at, const uint8_t *text,
 	return ST_OK;
 }
 
-/* Half a byte for each atom: 1 bit "new", 3 bits segment; the half after the last tells whether
- * lengths take two bytes. */
+/* Return the i-th 4-bit field of the distribution header flags. Each atom reference has a new-entry
+ * bit and a 3-bit segment index. The field after the last reference indicates whether atom lengths
+ * are two bytes wide. */
 static uint8_t header_nibble(const uint8_t *flags, size_t i)
 {
 	return i % 2 == 0 ? flags[i / 2] & 0xf : flags[i / 2] >> 4;
 }
 
-/* Whether the header being read has already named this atom of the cache. */
+/* Return true if the header being parsed already references this cached atom. */
 static bool header_names(const struct link_in *in, const char *atom)
 {
 	for (size_t i = 0; i < in->body.n_atoms; i++) {
@@ -141,7 +142,7 @@ static enum status header_atom(struct link_in *in, struct cursor *c, uint8_t nib
 		}
 		if (st != ST_OK || cursor_bytes(c, len, &text) != ST_OK)
 			return ST_MALFORMED;
-		/* A second atom in the same place would take the first one from the message. */
+		/* Replacing this cache entry would free an atom that the message references. */
 		if (in->cache != NULL && in->cache[at] != NULL && header_names(in, in->cache[at]))
 			return ST_MALFORMED;
 		st = cache_put(in, at, text, len);
@@ -186,7 +187,8 @@ static struct link_partial **partial_find(struct link_in *in, uint64_t sequence)
 	return at;
 }
 
-/* The cache may change while the pieces come: the atoms are copied behind the struct. */
+/* Allocate the reassembly state for a message. Its atoms are copied into the same allocation
+ * because the atom cache may change before the last fragment arrives. */
 static struct link_partial *partial_new(const struct link_body *body)
 {
 	size_t texts = 0;
@@ -220,7 +222,7 @@ static enum status partial_append(struct link_in *in, struct link_partial *p, st
 	return buf_status(&p->bytes);
 }
 
-/* All pieces are there: it becomes the body. */
+/* Unlink a fully reassembled message and expose it as in->body. */
 static void partial_finish(struct link_in *in, struct link_partial **at)
 {
 	struct link_partial *p = *at;
@@ -290,7 +292,8 @@ static enum status fragment_next(struct link_in *in, struct cursor *c)
 	return ST_OK;
 }
 
-/* ST_OK: in->body is a whole message. ST_AGAIN: a piece was put away. */
+/* Parse one frame. Returns ST_OK if in->body now holds a complete message, or ST_AGAIN if a
+ * fragment was buffered and more are expected. */
 static enum status frame_read(struct link_in *in, struct cursor *c)
 {
 	uint8_t magic;
@@ -360,7 +363,7 @@ enum status link_in_next(struct link_in *in, enum link_item *ret, const struct l
 	}
 }
 
-/* The next term of a body. */
+/* Decode the term at cursor c of a message body, resolving atom cache references. */
 static enum status decode_next(const struct link_body *body, struct cursor *c, struct arena *a,
                                const struct term **ret)
 {

@@ -1,4 +1,4 @@
-/* Queues, fragments and batches, sending; see link_out.h. */
+/* Send queues, fragmentation and write batching. See link_out.h. */
 #include "erlang/dist/link_out.h"
 
 #include <assert.h>
@@ -12,7 +12,7 @@ enum {
 	FRAGMENT_FIRST = 69,
 	FRAGMENT_NEXT = 70,
 	FRAME_HEAD = 4,
-	WHOLE_HEAD_MAX = FRAME_HEAD + 4, /* length, and the most that goes around the parts */
+	WHOLE_HEAD_MAX = FRAME_HEAD + 4, /* length prefix plus tag and version bytes */
 };
 
 static const size_t class_max[LINK_CLASSES] = {
@@ -21,7 +21,7 @@ static const size_t class_max[LINK_CLASSES] = {
     [LINK_BULK] = LINK_BULK_MAX,
 };
 
-/* Bytes of each class in one batch. Bulk always gets its fragment, and never more. */
+/* Per-batch byte limit for each priority class. Bulk traffic gets one fragment's worth. */
 static const size_t class_batch[LINK_CLASSES] = {
     [LINK_URGENT] = LINK_WRITE_MAX,
     [LINK_NORMAL] = LINK_WRITE_MAX,
@@ -29,11 +29,11 @@ static const size_t class_batch[LINK_CLASSES] = {
 };
 
 struct link_out_message {
-	struct queue queue;    /* in the queue of its class; alone while in the batch */
-	enum link_class klass; /* whose queue it came from */
-	bool cut;              /* travels as fragments; bytes has no frame around it */
-	uint64_t sequence;     /* of a message that is cut; 0 before its first piece */
-	size_t sent;           /* bytes of a cut message that were written */
+	struct queue queue;    /* class queue link; unlinked while batched as a whole frame */
+	enum link_class klass; /* priority class */
+	bool cut;              /* sent as fragments; bytes contains no framing */
+	uint64_t sequence;     /* sequence ID; 0 until the first fragment is batched */
+	size_t sent;           /* bytes written so far, if fragmented */
 	size_t len;
 	uint8_t bytes[];
 };
@@ -67,7 +67,7 @@ void link_out_close(struct link_out *out)
 	out->n_batch = 0;
 	for (unsigned i = 0; i < LINK_CLASSES; i++) {
 		if (out->queues[i].next == NULL)
-			return; /* never initialised */
+			return; /* never initialized */
 		QUEUE_EACH (pos, after, &out->queues[i])
 			message_free(out, CONTAINER_OF(pos, struct link_out_message, queue));
 	}
@@ -93,7 +93,7 @@ static void put_u64(uint8_t *at, uint64_t v)
 	put_u32(at + 4, (size_t)(v & UINT32_MAX));
 }
 
-/* Lay a whole message out with the frame around it. */
+/* Serialize an unfragmented message as one frame at base. Returns the frame length. */
 static size_t frame_write(const struct link_out *out, const struct link_parts *parts, uint8_t *base)
 {
 	uint8_t *at = base + FRAME_HEAD;
@@ -101,7 +101,7 @@ static size_t frame_write(const struct link_out *out, const struct link_parts *p
 	if (out->headers) {
 		*at++ = VERSION;
 		*at++ = HEADER;
-		*at++ = 0; /* no atoms announced */
+		*at++ = 0; /* no atom cache references */
 	} else {
 		*at++ = PASS_THROUGH;
 		*at++ = VERSION;
@@ -116,7 +116,7 @@ static size_t frame_write(const struct link_out *out, const struct link_parts *p
 	return (size_t)(at - base);
 }
 
-/* Lay the bare parts out: what the fragments are cut from. */
+/* Concatenate the parts without framing, for later fragmentation. Returns the total length. */
 static size_t parts_write(const struct link_parts *parts, uint8_t *base)
 {
 	uint8_t *at = put_chunk(base, &parts->control);
@@ -136,7 +136,7 @@ enum status link_out_message(struct link_out *out, enum link_class klass,
 	if (len >
 	    (out->fragments ? (size_t)LINK_MESSAGE_MAX : (size_t)LINK_FRAME_MAX - WHOLE_HEAD_MAX))
 		return ST_LIMIT;
-	/* One message always fits into an empty queue. */
+	/* An empty queue accepts one message even if it exceeds the queue limit. */
 	if (out->queued[klass] > 0 && len > class_max[klass] - out->queued[klass])
 		return ST_BUSY;
 	m = malloc(sizeof *m + WHOLE_HEAD_MAX + len);
@@ -177,8 +177,8 @@ static void batch_add(struct link_out *out, enum link_entry_kind kind, struct li
 	out->n_batch++;
 }
 
-/* The next fragment of a message: "FragmentId: the first has the number of fragments, the last
- * has 1." Returns its bytes. */
+/* Add the next fragment of m to the batch and return its size, including the header. Fragment IDs
+ * count down from the number of fragments to 1. */
 static size_t batch_piece(struct link_out *out, struct link_out_message *m)
 {
 	struct link_piece *p = &out->pieces[m->klass];
@@ -194,7 +194,7 @@ static size_t batch_piece(struct link_out *out, struct link_out_message *m)
 	p->head[5] = first ? FRAGMENT_FIRST : FRAGMENT_NEXT;
 	put_u64(p->head + 6, m->sequence);
 	put_u64(p->head + 14, (left + LINK_FRAGMENT - 1) / LINK_FRAGMENT);
-	p->head[22] = 0; /* no atoms announced; only the first piece has this byte */
+	p->head[22] = 0; /* no atom cache references; sent in the first fragment only */
 	p->used = true;
 	batch_add(out, LINK_ENTRY_HEAD, m, p->head, head);
 	batch_add(out, LINK_ENTRY_SLICE, m, m->bytes + m->sent, slice);
@@ -211,7 +211,7 @@ bool link_out_waits(const struct link_out *out)
 	return out->queued[LINK_NORMAL] > 0 || out->queued[LINK_BULK] > 0;
 }
 
-/* Bytes of a batch that this class may have. */
+/* Return the per-batch byte limit for a class, taking the send window into account. */
 static size_t bound_of(const struct link_out *out, enum link_class klass)
 {
 	return klass == LINK_URGENT || out->room > class_batch[klass] ? class_batch[klass]
@@ -252,7 +252,7 @@ size_t link_out_batch(struct link_out *out, const struct link_chunk **ret)
 	return out->n_batch;
 }
 
-/* The first entry is on the wire. */
+/* Account for a fully written batch entry, and free its message if it is now complete. */
 static void entry_done(struct link_out *out, const struct link_entry *e, size_t len)
 {
 	struct link_out_message *m = e->message;
@@ -269,7 +269,7 @@ static void entry_done(struct link_out *out, const struct link_entry *e, size_t 
 		message_free(out, m);
 }
 
-/* Give back what was not begun, so that a later urgent message can go ahead of it. */
+/* Requeue all but the first keep batch entries, so that urgent messages can overtake them. */
 static void batch_unwind(struct link_out *out, size_t keep)
 {
 	while (out->n_batch > keep) {
@@ -291,7 +291,7 @@ void link_out_wrote(struct link_out *out, size_t bytes)
 
 	while (done < out->n_batch && bytes >= out->chunks[done].len) {
 		bytes -= out->chunks[done].len;
-		/* A slice may have been shortened by earlier writes: its whole length counts. */
+		/* Earlier partial writes may have shortened the chunk; use its original length. */
 		whole = out->chunks[done].len;
 		if (out->entries[done].kind == LINK_ENTRY_SLICE)
 			whole = (size_t)(out->chunks[done].base + whole -

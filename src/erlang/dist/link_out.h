@@ -1,12 +1,12 @@
-/* The sending half of an established connection: three queues, cut into pieces.
+/* Send side of an established Erlang distribution connection: priority queues and fragmentation.
  *
- * Urgent messages go ahead of normal ones, normal ones ahead of bulk. A message longer than
- * LINK_FRAGMENT travels as fragments (where the peer knows them), and one batch for the wire
- * holds at most one fragment of each class, so that a message of gigabytes delays a heartbeat
- * by one fragment. What was handed to the wire in part is finished before anything else.
+ * Urgent messages are sent before normal ones, and normal ones before bulk. If the peer supports
+ * it, a message longer than LINK_FRAGMENT is fragmented. A write batch holds at most one fragment
+ * per priority class, so even a very large message delays a heartbeat by only one fragment. A
+ * partially written frame is always completed first.
  *
- * Use: link_out_batch() lists what to write next; when the operating system took some of it,
- * link_out_wrote() says how much. Nothing is copied between. */
+ * Call link_out_batch() to get the buffers to write, then link_out_consume() with the number of
+ * bytes that the kernel accepted. Neither step copies message data. */
 #ifndef ERLANG_DIST_LINK_OUT_H
 #define ERLANG_DIST_LINK_OUT_H
 
@@ -18,70 +18,88 @@
 #include "base/status.h"
 #include "erlang/dist/limits.h"
 
+/* Send priority of a message, highest first. Each class has its own queue. */
 enum link_class { LINK_URGENT, LINK_NORMAL, LINK_BULK, LINK_CLASSES };
 
+/* A borrowed byte range, similar to struct iovec. */
 struct link_chunk {
 	const uint8_t *base;
 	size_t len;
 };
 
-/* The bytes of one message; borrowed during the call. */
+/* The encoded parts of an outgoing distribution message. link_out_enqueue() copies the bytes, so
+ * they need only be valid during that call. */
 struct link_parts {
-	struct link_chunk control; /* without version byte */
-	struct link_chunk payload; /* without version byte; len 0: none */
-	struct link_chunk tail;    /* the rest of the payload; len 0: none */
+	struct link_chunk control; /* control term, without a version byte */
+	struct link_chunk payload; /* payload, without a version byte; may be empty */
+	struct link_chunk tail;    /* continuation of the payload; may be empty */
 };
 
 enum { LINK_PIECE_HEAD = 4 + 2 + 8 + 8 + 1 };
 
-/* The head of the fragment under way, one for each class. */
+/* Buffer for the header of the fragment being sent. Each priority class has one. */
 struct link_piece {
 	uint8_t head[LINK_PIECE_HEAD];
-	bool used; /* an entry of the batch points to it */
+	bool used; /* referenced by the current write batch */
 };
 
-/* What becomes of a message when its entry was written. */
+/* Content of a write batch entry: a complete frame, a fragment header or fragment data. Determines
+ * how the message is updated or freed once the entry has been written. */
 enum link_entry_kind { LINK_ENTRY_WHOLE, LINK_ENTRY_HEAD, LINK_ENTRY_SLICE };
 
+/* Associates one chunk of a write batch with the message it belongs to. */
 struct link_entry {
 	enum link_entry_kind kind;
 	struct link_out_message *message;
 };
 
+/* Send state of one Erlang distribution connection: a queue per priority class and the current
+ * write batch. */
 struct link_out {
 	bool headers;                      /* frames carry distribution headers */
-	bool fragments;                    /* the peer joins fragments */
-	struct queue queues[LINK_CLASSES]; /* of struct link_out_message, in order */
-	size_t queued[LINK_CLASSES];       /* bytes not yet taken by the operating system */
+	bool fragments;                    /* the peer supports fragmented messages */
+	struct queue queues[LINK_CLASSES]; /* FIFOs of struct link_out_message */
+	size_t queued[LINK_CLASSES];       /* bytes in messages not yet fully written */
 	struct link_piece pieces[LINK_CLASSES];
-	struct link_chunk chunks[LINK_CHUNKS_MAX];  /* the batch: what to write, in order */
-	struct link_entry entries[LINK_CHUNKS_MAX]; /* what each chunk is */
+	struct link_chunk chunks[LINK_CHUNKS_MAX];  /* current batch, in write order */
+	struct link_entry entries[LINK_CHUNKS_MAX]; /* metadata for each chunk */
 	size_t n_batch;
-	size_t room;       /* bytes of messages that are not urgent that a batch may still take */
-	bool begun;        /* the first chunk was written in part, or its head was */
-	uint64_t sequence; /* of the last message that was cut */
+	size_t room;       /* per-batch byte limit for each non-urgent class */
+	bool begun;        /* the first frame of the batch is partially written */
+	uint64_t sequence; /* sequence ID of the latest fragmented message */
 };
 
+/* Initialize empty send queues. headers and fragments indicate whether the peer supports
+ * distribution headers and fragmented messages. Fragmentation requires both. */
 void link_out_init(struct link_out *out, bool headers, bool fragments);
+
+/* Discard and free all unsent messages. Safe to call on a zeroed struct. */
 void link_out_close(struct link_out *out);
 
-/* Queue one message. Copies. ST_BUSY: the class is full. ST_LIMIT: longer than any message. */
+/* Copy a message into the send queue of priority class klass. Returns ST_BUSY if that queue is
+ * full, ST_LIMIT if the message exceeds the maximum size, or ST_NOMEM. */
 CHECKED enum status link_out_message(struct link_out *out, enum link_class klass,
                                      const struct link_parts *parts);
-/* Queue a tick, the empty frame. */
+/* Queue a tick (an empty keep-alive frame) with urgent priority. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status link_out_tick(struct link_out *out);
 
-/* Messages that are not urgent are held back when so many bytes of them were listed. */
+/* Set the flow control limit for subsequent write batches. A non-urgent class stops adding messages
+ * to a batch once it has added window bytes. Urgent messages are exempt. */
 void link_out_bound(struct link_out *out, size_t room);
 
-/* True when something waits that is not urgent. */
+/* Return true if any normal or bulk message is waiting to be written. */
 bool link_out_waits(const struct link_out *out);
 
-/* What to write next: up to LINK_CHUNKS_MAX chunks in *ret; 0: nothing. The chunks stay until
- * link_out_wrote() took them off. */
+/* Get the next buffers to write to the socket. Points *ret at up to LINK_CHUNKS_MAX chunks and
+ * returns their number, or 0 if nothing can be sent. The chunks are valid until
+ * link_out_consume(). */
 size_t link_out_batch(struct link_out *out, const struct link_chunk **ret);
+
+/* Advance the current batch by the number of bytes written to the socket. Completed messages are
+ * freed. Frames not yet started are requeued so that urgent messages can overtake them. */
 void link_out_wrote(struct link_out *out, size_t bytes);
 
+/* Return the total size in bytes of all messages that have not been fully written. */
 size_t link_out_queued(const struct link_out *out);
 
 #endif

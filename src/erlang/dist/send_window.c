@@ -24,7 +24,8 @@ static size_t within(size_t bytes)
 	return bytes < LINK_ROOM_MAX ? bytes : LINK_ROOM_MAX;
 }
 
-/* Once in a round trip: sooner, its effect is not seen yet. */
+/* Resize the window according to the queuing delay. Called at most once per round trip, because a
+ * change takes that long to have a measurable effect. */
 static void reckon(struct link_room *r, const struct link_path *path)
 {
 	const uint32_t late_us =

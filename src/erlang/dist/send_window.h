@@ -1,12 +1,12 @@
-/* How many bytes of a link may wait in the network: a bound in milliseconds, not in bytes.
+/* Delay-based send window, which limits the queuing delay on a distribution link.
  *
- * TCP sends until something is lost. In front of a slow line with a large buffer that is late:
- * what is sent then waits for as long as the buffer takes to drain, a heartbeat like everything
- * else. So what is not urgent is handed to the system only while less than the room is on its
- * way; the rest stays in our queues, where urgent messages overtake it.
+ * TCP increases its rate until packets are lost. On a slow path with a large buffer, this fills the
+ * buffer and delays all traffic, including heartbeats (bufferbloat). Non-urgent data is therefore
+ * written to the socket only while the bytes in flight are below the window. The rest stays in the
+ * send queues, where urgent messages can overtake it.
  *
- * The room follows the round trip: it grows while packets come back as soon as they ever did, and
- * shrinks when they are late, because then they wait somewhere. */
+ * The window grows while the round-trip time stays near its minimum, and shrinks when a higher
+ * round-trip time indicates queuing. */
 #ifndef ERLANG_DIST_SEND_WINDOW_H
 #define ERLANG_DIST_SEND_WINDOW_H
 
@@ -14,30 +14,35 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* What the system knows of a connection. */
+/* Statistics of a TCP connection, as reported by the kernel. */
 struct link_path {
-	uint32_t rtt_us;     /* round trip, smoothed */
-	uint32_t min_rtt_us; /* the shortest one of late; 0: unknown */
-	size_t under_way;    /* bytes handed over and not acknowledged */
-	/* A full packet is repeated in vain while smaller ones behind it arrive: its size on the
-	 * way; 0: none is. */
+	uint32_t rtt_us;     /* smoothed round-trip time */
+	uint32_t min_rtt_us; /* recent minimum round-trip time, or 0 if unknown */
+	size_t under_way;    /* bytes written to the socket but not yet acknowledged */
+	/* Size on the wire of a full packet that is repeatedly lost while later, smaller packets
+	 * arrive (a path MTU black hole), or 0 if there is no such packet. */
 	unsigned vanishes;
 };
 
+/* Send window of one distribution link. Limits the unacknowledged bytes so that bulk data in
+ * network buffers does not delay heartbeats. */
 struct link_room {
-	size_t bytes;    /* that may be on their way */
-	size_t ahead;    /* that are, at most */
-	bool used_up;    /* since the room was last reckoned */
-	int64_t next_us; /* when it is reckoned again */
+	size_t bytes;    /* maximum bytes in flight */
+	size_t ahead;    /* upper bound on the bytes currently in flight */
+	bool used_up;    /* the window was full since the last resize */
+	int64_t next_us; /* earliest time of the next resize */
 };
 
+/* Initialize the send window to its minimum size, with no bytes in flight. */
 void link_room_init(struct link_room *r);
 
-/* Bytes that may be handed over now. */
+/* Return the number of bytes that the send window allows to be written now. */
 size_t link_room_left(const struct link_room *r);
-/* So many were. */
+/* Count bytes that were written to the socket against the send window. */
 void link_room_took(struct link_room *r, size_t bytes);
-/* Nothing is left though something waits: look at the path, then ask again. */
+/* Refresh the in-flight byte count from the kernel's TCP statistics, and resize the window at most
+ * once per round trip. Call this when data is waiting but the window is full, then check
+ * link_window_available() again. */
 void link_room_learn(struct link_room *r, const struct link_path *path, int64_t now_us);
 
 #endif

@@ -1,4 +1,4 @@
-/* The calls of one peer that are under way, and how each of them ends; see services.h. */
+/* Tracking and completion of the pending RPCs from one peer. See services.h. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +35,7 @@ void service_call_remove(struct services *s, struct service_call **at)
 	service_call_free(c);
 }
 
-/* Refuse a call that the table has no room for. */
+/* Reject a call with system_limit because the pending call table is full. */
 static void call_refuse(const struct services *s, struct arena *a, const struct call_request *q,
                         struct service_result *ret)
 {
@@ -84,7 +84,6 @@ static enum status call_keep(struct services *s, struct arena *a, const struct c
 	return ST_OK;
 }
 
-/* Start a call, or leave the message alone when it is not one. */
 enum status service_call_begin(struct services *s, struct arena *a, const struct call_request *q,
                                uint64_t id, struct service_result *ret)
 {
@@ -111,14 +110,15 @@ enum status service_call_begin(struct services *s, struct arena *a, const struct
 	return ST_OK;
 }
 
-/* {Reason, [{M, F, Args, []}]}: what an uncaught error is to whoever watches. */
+/* Build {Reason, [{M, F, Args, []}]}, the exit reason of a process with an uncaught error. */
 static const struct term *with_stack(struct arena *a, const struct term *reason,
                                      const struct term *mfa)
 {
 	return term_tuple2(a, reason, term_cons(a, mfa, term_nil(a)));
 }
 
-/* What rpc:call/4 returns: a throw is a value, the rest {badrpc, {'EXIT', Reason}}. */
+/* Build the result of rpc:call/4. Returned and thrown values are passed unchanged; errors and exits
+ * become {badrpc, {'EXIT', Reason}}. */
 static const struct term *rex_value(struct arena *a, const struct service_outcome *o,
                                     const struct term *mfa)
 {
@@ -131,7 +131,8 @@ static const struct term *rex_value(struct arena *a, const struct service_outcom
 	return term_tuple2(a, term_atom(a, "badrpc"), term_tuple2(a, term_atom(a, "EXIT"), reason));
 }
 
-/* {Res, return, Value}, {Res, error, Reason, Stack}, {Res, exit | throw, Reason} */
+/* Build the exit reason that carries an erpc result: {Res, return, Value}, {Res, error, Reason,
+ * Stack} or {Res, exit | throw, Reason}. */
 static const struct term *erpc_reason(struct arena *a, const struct service_outcome *o,
                                       const struct term *res, const struct term *mfa)
 {
@@ -143,7 +144,7 @@ static const struct term *erpc_reason(struct arena *a, const struct service_outc
 	return term_tuple3(a, res, term_atom(a, o->klass), o->value);
 }
 
-/* Why an ordinary spawned process ended. */
+/* Build the exit reason of a process that was spawned directly rather than through erpc. */
 static const struct term *exit_reason(struct arena *a, const struct service_outcome *o,
                                       const struct term *mfa)
 {

@@ -1,4 +1,4 @@
-/* The messages that answer what real nodes ask; see services.h. */
+/* Construction of replies to requests from Erlang nodes. See services.h. */
 #include <assert.h>
 #include <string.h>
 
@@ -13,7 +13,6 @@ const struct term *service_tuple4(struct arena *a, const struct term *w, const s
 	return term_tuple(a, items, 4);
 }
 
-/* element i of a tuple of size n, else NULL. */
 const struct term *service_field(const struct term *t, size_t n, size_t i)
 {
 	if (t == NULL || term_type(t) != TERM_TUPLE || term_tuple_size(t) != n)
@@ -65,7 +64,6 @@ static void service_reply_alias(const struct services *s, struct arena *a,
 	    payload);
 }
 
-/* The answer to a gen_call: its tag tells where it goes. */
 void service_reply_gen(const struct services *s, struct arena *a, struct service_result *ret,
                        const struct term *to, const struct term *tag, const struct term *value)
 {
@@ -78,7 +76,7 @@ void service_reply_gen(const struct services *s, struct arena *a, struct service
 		service_reply_send(a, ret, to, answer);
 }
 
-/* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or its reason as a payload. */
+/* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the payload. */
 void service_reply_down(const struct services *s, struct arena *a, struct service_result *ret,
                         const struct term *down[3], const struct term *reason)
 {
@@ -93,7 +91,7 @@ void service_reply_down(const struct services *s, struct arena *a, struct servic
 	}
 }
 
-/* {EXIT, FromPid, ToPid, Reason}, or its reason as a payload. */
+/* {EXIT, FromPid, ToPid, Reason}, or the variant with Reason as the payload. */
 void service_reply_exit(const struct services *s, struct arena *a, struct service_result *ret,
                         const struct term *from, const struct term *to, const struct term *reason)
 {
@@ -115,7 +113,7 @@ void service_reply_spawn(struct arena *a, struct service_result *ret, const stru
 	service_reply(ret, term_tuple(a, items, 5), NULL);
 }
 
-/* Constructors return NULL when the arena is exhausted: checked once, here. */
+/* Term constructors return NULL when the arena is exhausted, so one final check is enough. */
 enum status service_result_check(const struct service_result *r)
 {
 	for (size_t i = 0; i < r->n_out; i++) {

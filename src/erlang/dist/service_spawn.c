@@ -1,16 +1,18 @@
-/* Processes of ours at the other side: each runs one function, as erpc:call/4 has it done, and is
- * linked to us, so it ends with the connection.
+/* Processes that this node spawns on a peer. Each runs one function, as in erpc:call/4, and is
+ * linked to this node so that it exits when the connection closes.
  *
- *     we    SPAWN_REQUEST of erpc:execute_call(Ref, Module, Function, Args)
- *     they  SPAWN_REPLY with its pid; what it sends us; MONITOR_P_EXIT with {Ref, return, Value},
- *           {Ref, error, Reason, Stack}, {Ref, exit | throw, Reason}, or why it was ended
- *     we    EXIT2 with kill, when nobody waits any more */
+ * 1. This node sends a SPAWN_REQUEST for erpc:execute_call(Ref, Module, Function, Args).
+ * 2. The peer sends a SPAWN_REPLY with the pid, then any messages from the process.
+ * 3. The peer sends MONITOR_P_EXIT with {Ref, return, Value}, {Ref, error, Reason, Stack}, {Ref,
+ *    exit | throw, Reason}, or the reason the process was terminated.
+ *
+ * To cancel the call, this node sends EXIT2 with reason kill. */
 #include <assert.h>
 
 #include "base/arena.h"
 #include "erlang/dist/service_internal.h"
 
-/* At which we hear from it. */
+/* Build the local pid that receives messages and signals from remote process id. */
 static const struct term *ear(const struct services *s, struct arena *a, uint64_t id)
 {
 	return control_pid(a, &s->self, CONTROL_PID_OURS + id);
@@ -66,7 +68,7 @@ struct message services_kill(const struct services *s, struct arena *a, uint64_t
 	return (struct message){service_tuple4(a, term_int(a, CONTROL_EXIT2), me, pid, kill), NULL};
 }
 
-/* What erpc:execute_call/4 ended with. */
+/* Convert the exit reason of erpc:execute_call/4 into a return value or an exception. */
 static struct service_outcome outcome_of(const struct term *ref, const struct term *reason)
 {
 	static const char *const classes[] = {"error", "exit", "throw"};
@@ -86,7 +88,7 @@ static struct service_outcome outcome_of(const struct term *ref, const struct te
 	return (struct service_outcome){"exit", reason};
 }
 
-/* {SPAWN_REPLY, ReqId, To, Flags, Result}: a pid, or an atom that says why not. */
+/* Handle {SPAWN_REPLY, ReqId, To, Flags, Result}, where Result is a pid or an error atom. */
 static bool on_reply(const struct services *s, const struct term *control,
                      struct service_result *ret)
 {
@@ -99,7 +101,8 @@ static bool on_reply(const struct services *s, const struct term *control,
 	return control_ref_number(term_element(control, 1), &s->self, &ret->id);
 }
 
-/* {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or its reason as a payload. */
+/* Handle {MONITOR_P_EXIT, FromProc, ToPid, Ref, Reason}, or the variant with Reason as the
+ * payload. */
 static bool on_down(const struct services *s, const struct term *control, const struct term *reason,
                     struct service_result *ret)
 {
@@ -112,7 +115,7 @@ static bool on_down(const struct services *s, const struct term *control, const 
 	return true;
 }
 
-/* {SEND, Unused, ToPid}, {SEND_SENDER, FromPid, ToPid} */
+/* Handle {SEND, Unused, ToPid} or {SEND_SENDER, FromPid, ToPid} from a spawned process. */
 static bool on_said(const struct services *s, const struct message *in, struct service_result *ret)
 {
 	if (in->payload == NULL ||

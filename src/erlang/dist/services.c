@@ -1,4 +1,4 @@
-/* Services for real nodes; see services.h. */
+/* Dispatch of control messages from Erlang nodes. See services.h. */
 #include "erlang/dist/services.h"
 
 #include <assert.h>
@@ -26,7 +26,8 @@ void services_close(struct services *s)
 	memset(s, 0, sizeof *s);
 }
 
-/* {call | cast, Module, Function, Args, GroupLeader} */
+/* Parse {Kind, Module, Function, Args, GroupLeader} into *req. kind is "call", which also matches
+ * block_call, or "cast". */
 static bool rex_request(const struct term *t, const char *verb, struct call_request *q)
 {
 	if (!service_is_tuple(t, 5, verb) &&
@@ -65,7 +66,8 @@ static enum status to_rex(struct services *s, struct arena *a, const struct term
 	return ST_OK;
 }
 
-/* net_adm:ping/1 asks {is_auth, Node}; whoever got this far is. */
+/* Reply to the {is_auth, Node} request of net_adm:ping/1. The reply is always yes, because the
+ * handshake has already authenticated the peer. */
 static void to_net_kernel(struct services *s, struct arena *a, const struct term *payload,
                           struct service_result *ret)
 {
@@ -92,7 +94,8 @@ static enum status on_reg_send(struct services *s, struct arena *a, const struct
 	return ST_OK;
 }
 
-/* A message to our own pid, or to an alias of it: {Ref, Answer} with a reference of ours. */
+/* Handle a message sent to a local pid or alias. {Ref, Reply} with a locally created reference is
+ * the reply to an outgoing call. */
 static void on_send(const struct services *s, const struct message *in, struct service_result *ret)
 {
 	const struct term *tag = service_field(in->payload, 2, 0);
@@ -103,7 +106,7 @@ static void on_send(const struct services *s, const struct message *in, struct s
 	ret->result = term_element(in->payload, 1);
 }
 
-/* The names that somebody may watch, and pids that live. */
+/* Return true if target is a live local pid or a registered name that this node provides. */
 static bool is_alive(struct services *s, const struct term *what)
 {
 	uint64_t number;
@@ -127,7 +130,7 @@ static void on_monitor(struct services *s, struct arena *a, const struct term *c
 		service_reply_down(s, a, ret, down, term_atom(a, "noproc"));
 }
 
-/* Whether a call was made under this reference: its request id, its tag, or its alias. */
+/* Return true if ref is the call's request ID, tag or alias. */
 static bool call_is(const struct service_call *c, struct arena *a, const struct term *ref)
 {
 	const struct term *all;
@@ -142,7 +145,7 @@ static bool call_is(const struct service_call *c, struct arena *a, const struct 
 	return term_compare(tag, ref, true) == 0;
 }
 
-/* {DEMONITOR_P, FromPid, ToProc, Ref}: the caller died or lost its patience. */
+/* Handle {DEMONITOR_P, FromPid, ToProc, Ref}. The caller exited or timed out, so drop its call. */
 static void on_demonitor(struct services *s, struct arena *a, const struct term *control)
 {
 	const struct term *ref = term_element(control, 3);
@@ -170,7 +173,8 @@ static unsigned spawn_options(const struct term *list)
 	return options;
 }
 
-/* erpc:execute_call(Res, M, F, Args) and execute_cast(M, F, Args) are what erpc and rpc spawn. */
+/* Extract the target function from erpc:execute_call(Res, M, F, Args) or erpc:execute_cast(M, F,
+ * Args), the wrappers that erpc and rpc spawn. */
 static void spawn_unwrap(struct call_request *q, const struct term *args)
 {
 	q->args = args;
@@ -188,8 +192,8 @@ static void spawn_unwrap(struct call_request *q, const struct term *args)
 	q->args = term_head(term_tail(term_tail(args)));
 }
 
-/* {SPAWN_REQUEST, ReqId, From, GroupLeader, {Module, Function, Arity}, OptList}, arguments as
- * payload. */
+/* Handle {SPAWN_REQUEST, ReqId, From, GroupLeader, {Module, Function, Arity}, OptList}. The payload
+ * is the argument list. */
 static enum status on_spawn(struct services *s, struct arena *a, const struct message *in,
                             uint64_t id, struct service_result *ret)
 {
@@ -223,7 +227,7 @@ static void on_link(struct services *s, struct arena *a, const struct term *cont
 		                   term_atom(a, "noproc"));
 }
 
-/* {UNLINK_ID, Id, FromPid, ToPid} is answered {UNLINK_ID_ACK, Id, ToPid, FromPid}. */
+/* Acknowledge {UNLINK_ID, Id, FromPid, ToPid} with {UNLINK_ID_ACK, Id, ToPid, FromPid}. */
 static void on_unlink(struct arena *a, const struct term *control, struct service_result *ret)
 {
 	service_reply(ret,
@@ -233,7 +237,8 @@ static void on_unlink(struct arena *a, const struct term *control, struct servic
 	              NULL);
 }
 
-/* Operation and size of the control tuple, or CONTROL_LINK's neighbour 0 for none of ours. */
+/* Return the opcode of a control tuple and store its arity in *ret_size. Returns 0 if the term is
+ * not a valid control tuple. */
 static int control_shape(const struct term *control, size_t *ret_size)
 {
 	const struct term *op;
@@ -287,7 +292,8 @@ enum status services_message(struct services *s, struct arena *a, const struct m
 	if (st != ST_OK)
 		return st;
 	if (a->failed || service_result_check(&r) != ST_OK) {
-		/* Nobody will run a call that was begun but not handed up. */
+		/* The caller will never see the event, so drop the call that was just
+		 * registered. */
 		if (r.event == SERVICE_CALL)
 			service_call_remove(s, service_call_find(s, call_id));
 		return ST_NOMEM;
@@ -296,7 +302,7 @@ enum status services_message(struct services *s, struct arena *a, const struct m
 	return ST_OK;
 }
 
-/* {'$gen_call', {Pid, Ref}, Request} to a registered name. */
+/* Build a {'$gen_call', {Pid, Ref}, Request} message addressed to a registered name. */
 static struct message gen_call(const struct services *s, struct arena *a, uint64_t id,
                                const char *name, const struct term *request)
 {

@@ -1,14 +1,14 @@
-/* What real nodes ask of one another, answered: pings, calls, monitors, links.
+/* The standard services that Erlang nodes expect of a peer: ping, RPC, monitors and links.
  *
- *     net_adm:ping    gen_call {is_auth, Node} to net_kernel
- *     rpc, erpc       SPAWN_REQUEST of erpc:execute_call/4; the result is the exit reason
- *     rpc before 23   gen_call {call, M, F, Args, GroupLeader} to rex
- *     erl_call, ei    {Pid, {call, M, F, Args, user}} to rex
+ *     net_adm:ping     gen_call {is_auth, Node} to net_kernel
+ *     rpc, erpc        SPAWN_REQUEST for erpc:execute_call/4; the exit reason is the result
+ *     rpc (OTP < 23)   gen_call {call, M, F, Args, GroupLeader} to rex
+ *     erl_call, ei     {Pid, {call, M, F, Args, user}} to rex
  *
- * Calls are handed up and answered later; the table of those under way belongs to one peer and
- * dies with its connection, so a caller that crashed leaves nothing behind. Also recognises
- * the answers to our own gen_calls, and what processes tell that we spawned there
- * (service_spawn.c). Unknown messages are ignored, as real nodes do. */
+ * Incoming calls are returned as events and completed asynchronously. Pending calls are tracked per
+ * peer and freed with the connection, so a crashed caller leaks nothing. This module also
+ * recognizes replies to outgoing gen_calls and messages from processes spawned on the peer
+ * (service_spawn.c). Unknown messages are ignored, as in Erlang/OTP. */
 #ifndef ERLANG_DIST_SERVICES_H
 #define ERLANG_DIST_SERVICES_H
 
@@ -22,70 +22,90 @@
 
 struct service_call;
 
+/* Per-connection state of the standard Erlang node services (ping, RPC, monitors and links). */
 struct services {
-	struct control_self self;   /* as the peer knows us; node is borrowed */
-	bool payload_exit;          /* the peer takes exit reasons as payloads */
-	struct service_call *calls; /* under way; owned list */
+	struct control_self self;   /* local identity as seen by the peer; node is borrowed */
+	bool payload_exit;          /* the peer accepts exit reasons as payloads */
+	struct service_call *calls; /* pending incoming calls; owned list */
 	size_t n_calls;
 };
 
+/* Event produced by a message from an Erlang peer. Its data is in struct service_result. */
 enum service_event {
 	SERVICE_NOTHING,
-	SERVICE_CALL,  /* module:function(args) is wanted; answer with services_finish() */
-	SERVICE_REPLY, /* the answer to our own call number id */
-	/* Of process id, which we spawned there: */
-	SERVICE_SPAWNED, /* it runs; result: its pid */
-	SERVICE_SAID,    /* it sent us this result */
-	SERVICE_ENDED,   /* with this outcome */
+	SERVICE_CALL,  /* run module:function(args), then call services_complete_call() */
+	SERVICE_REPLY, /* result is the reply to outgoing call id */
+	/* Events for process id, started with services_build_spawn(): */
+	SERVICE_SPAWNED, /* the process started; result is its pid */
+	SERVICE_SAID,    /* the process sent the term in result */
+	SERVICE_ENDED,   /* the process exited or failed to start; see outcome */
 };
 
-/* How a call ended. */
+/* Outcome of an Erlang function call. value is the return value or the exception reason. */
 struct service_outcome {
-	const char *klass; /* NULL: it returned; else error, exit or throw */
+	const char *klass; /* "error", "exit" or "throw"; NULL for a normal return */
 	const struct term *value;
 };
 
-/* What a message led to. Terms live in the arena that the caller gave. */
+/* Result of processing a message from an Erlang peer: an event to handle and replies to send. The
+ * terms are allocated from the caller's arena. */
 struct service_result {
 	enum service_event event;
-	struct message out[2]; /* to be sent to the peer, in order */
+	struct message out[2]; /* messages to send to the peer, in order */
 	size_t n_out;
-	const char *module; /* SERVICE_CALL */
+	const char *module; /* set for SERVICE_CALL */
 	const char *function;
 	const struct term *args;         /* a proper list */
 	const struct term *group_leader; /* a pid or NULL */
-	uint64_t id;                     /* SERVICE_CALL: as given; else ours */
-	const struct term *result;       /* SERVICE_REPLY, SPAWNED, SAID */
-	struct service_outcome outcome;  /* SERVICE_ENDED */
+	uint64_t id;                     /* call_id for SERVICE_CALL, else the outgoing request's ID */
+	const struct term *result;       /* reply, spawned pid or process message */
+	struct service_outcome outcome;  /* set for SERVICE_EXITED */
 };
 
+/* Initialize the service state for one peer connection. self->node must outlive s. Set payload_exit
+ * if the peer accepts exit reasons as message payloads. */
 void services_init(struct services *s, const struct control_self *self, bool payload_exit);
+
+/* Free all pending calls from the peer without replying to them. */
 void services_close(struct services *s);
 
-/* Digest a message from the peer. call_id: the number that a call would get. */
+/* Process a message from an Erlang peer and store the resulting event and replies in *ret. If the
+ * message starts an RPC, it is assigned call_id. Unknown messages are ignored. Errors include
+ * ST_MALFORMED for an invalid control message and ST_NOMEM. */
 CHECKED enum status services_message(struct services *s, struct arena *a, const struct message *in,
                                      uint64_t call_id, struct service_result *ret);
-/* A call ended. ST_NOT_FOUND: nobody waits for it any more. */
+/* Complete a pending incoming RPC and store the replies to send in ret->out. Returns ST_NOT_FOUND
+ * if the remote caller is no longer waiting. On ST_NOMEM the call remains pending. */
 CHECKED enum status services_finish(struct services *s, struct arena *a, uint64_t call_id,
                                     const struct service_outcome *outcome,
                                     struct service_result *ret);
 
-/* Messages that we send: is_auth to net_kernel, and a call over rex. NULL control: no memory. */
+/* Build the is_auth request that net_adm:ping/1 sends to net_kernel. The reply arrives as a
+ * SERVICE_REPLY event with this id. The message's control term is NULL if allocation fails. */
 struct message services_ping(const struct services *s, struct arena *a, uint64_t id);
+
+/* Build a request for the peer's RPC server (rex) to run module:function(args). The reply arrives
+ * as a SERVICE_REPLY event with this id. The message's control term is NULL if allocation fails. */
 struct message services_rpc(const struct services *s, struct arena *a, uint64_t id,
                             const char *module, const char *function, const struct term *args);
 
-/* What a process of ours does there. */
+/* The function to run in a process spawned on an Erlang peer. */
 struct service_function {
 	const char *module;
 	const char *function;
 	const struct term *args;         /* a proper list */
-	const struct term *group_leader; /* a pid of that node: where its output goes */
-	bool hears; /* one more argument: the pid at which we hear what it says */
+	/* pid on the peer that receives the process's output */
+	const struct term *group_leader;
+	bool hears; /* append a pid to args, for sending messages back to this node */
 };
-/* Spawn it, linked and watched, as erpc:call/4 does; end it. */
+/* Build a request to run f in a new linked and monitored process on the peer, in the manner of
+ * erpc:call/4. Events for the process carry this id. The message's control term is NULL if
+ * allocation fails. */
 struct message services_spawn(const struct services *s, struct arena *a, uint64_t id,
                               const struct service_function *f);
+
+/* Build an exit signal that kills the remote process pid. id must be the value that was passed to
+ * services_build_spawn(). */
 struct message services_kill(const struct services *s, struct arena *a, uint64_t id,
                              const struct term *pid);
 

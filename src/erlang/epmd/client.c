@@ -1,4 +1,4 @@
-/* One question to an EPMD; see client.h. */
+/* Asynchronous EPMD client. See client.h. */
 #include "erlang/epmd/client.h"
 
 #include <assert.h>
@@ -8,13 +8,13 @@
 struct epmd_query {
 	uv_tcp_t tcp;
 	uv_connect_t connect;
-	epmd_query_cb cb; /* NULL: answered or cancelled */
+	epmd_query_cb cb; /* NULL once completed or canceled */
 	void *arg;
-	enum epmd_type type; /* what was asked */
+	enum epmd_type type; /* request type */
 	bool connected;
-	struct buf out;   /* the question */
-	struct buf in;    /* the answer so far */
-	char chunk[4096]; /* one read */
+	struct buf out;   /* encoded request */
+	struct buf in;    /* response received so far */
+	char chunk[4096]; /* read buffer */
 };
 
 static void query_closed(uv_handle_t *handle)
@@ -46,7 +46,7 @@ static void query_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 	*ret = uv_buf_init(q->chunk, sizeof q->chunk);
 }
 
-/* Whether the answer is whole before the connection ends. */
+/* Return true if the response is complete without waiting for EOF (PORT2 queries only). */
 static bool query_complete(const struct epmd_query *q)
 {
 	struct epmd_node node;

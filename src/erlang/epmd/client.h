@@ -1,4 +1,5 @@
-/* One question to an EPMD: connect, ask, read the answer. */
+/* Asynchronous client for the Erlang Port Mapper Daemon (EPMD). Each query uses its own
+ * connection. */
 #ifndef ERLANG_EPMD_CLIENT_H
 #define ERLANG_EPMD_CLIENT_H
 
@@ -13,16 +14,22 @@
 struct uv_loop_s;
 struct epmd_query;
 
-/* The answer's bytes, borrowed; NULL and why when there is none. For PORT2 the bytes end with
- * the answer, for NAMES with the connection. */
+/* Completion callback of an EPMD query. On success, bytes holds the raw response, valid during the
+ * callback, and error is NULL. On failure, bytes is NULL and error describes the cause. A PORT2
+ * query completes as soon as the response is whole, a NAMES query when EPMD closes the
+ * connection. */
 typedef void (*epmd_query_cb)(void *arg, const uint8_t *bytes, size_t len, const char *why);
 
+/* Connect to the EPMD at address and send request. Unless the query is canceled, cb is called once
+ * on loop, after which the query frees itself. Returns ST_NOMEM or ST_IO, without calling cb, if
+ * the query cannot be started. */
 CHECKED enum status epmd_query_start(struct uv_loop_s *loop, const union address *address,
                                      const struct epmd_request *request, epmd_query_cb cb,
                                      void *arg, struct epmd_query **ret);
-/* Whether EPMD's host is reached: what is missing is only the answer. */
+/* Return true if the query has established its TCP connection to EPMD. */
 bool epmd_query_connected(const struct epmd_query *q);
-/* The answer is no longer wanted: cb will not be called. Also how a deadline is kept. */
+/* Cancel and free a pending EPMD query without calling its callback. Queries have no timeout of
+ * their own, so callers also use this to enforce deadlines. */
 void epmd_query_cancel(struct epmd_query *q);
 
 #endif

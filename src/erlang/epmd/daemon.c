@@ -1,4 +1,4 @@
-/* EPMD as a program of its own; see daemon.h. */
+/* Standalone EPMD. See daemon.h. */
 #include "erlang/epmd/daemon.h"
 
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* EPMD as a program of its own: serves until it is told to end. */
+/* Standalone Erlang Port Mapper Daemon (EPMD). */
 #ifndef ERLANG_EPMD_DAEMON_H
 #define ERLANG_EPMD_DAEMON_H
 
@@ -6,7 +6,8 @@
 
 #include "base/status.h"
 
-/* Serve the port until SIGTERM, SIGINT or a KILL request. ST_EXISTS: somebody else serves it. */
+/* Run a standalone Erlang port mapper (EPMD) on port. Blocks until SIGTERM, SIGINT or an accepted
+ * KILL request. Returns ST_EXISTS if the port is already in use. */
 CHECKED enum status epmd_alone(uint16_t port);
 
 #endif

@@ -1,4 +1,4 @@
-/* One node's registration; see register.h. */
+/* EPMD registration state machine. See register.h. */
 #include "erlang/epmd/register.h"
 
 #include <assert.h>
@@ -11,9 +11,9 @@
 #include "net/limits.h"
 
 enum register_state {
-	REGISTER_IDLE,   /* waiting for the timer */
-	REGISTER_ASKING, /* a connection is being made or the answer awaited */
-	REGISTER_DONE,   /* EPMD knows us as long as the connection lives */
+	REGISTER_IDLE,   /* waiting for the retry timer */
+	REGISTER_ASKING, /* connecting or waiting for the response */
+	REGISTER_DONE,   /* registered for as long as the connection stays open */
 	REGISTER_SERVING,
 	REGISTER_STATES,
 };
@@ -27,11 +27,11 @@ static const unsigned register_next[REGISTER_STATES] = {
     [REGISTER_SERVING] = 0,
 };
 
-/* A connection to EPMD: of its own memory, because closing takes a turn of the loop and the
- * next attempt does not wait for it. */
+/* A connection to EPMD. It is allocated separately because closing is asynchronous, and the next
+ * attempt may start before the close completes. */
 struct register_conn {
-	struct epmd_register *owner; /* NULL: given up */
-	bool six;                    /* to ::1, after nobody was at 127.0.0.1 */
+	struct epmd_register *owner; /* the connection is stale if owner->conn differs */
+	bool six;                    /* connecting to ::1 because 127.0.0.1 failed */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	struct buf in;
@@ -39,19 +39,19 @@ struct register_conn {
 };
 
 struct epmd_register {
-	enum register_state state; /* moved only by register_move() */
+	enum register_state state; /* changed only by set_state() */
 	struct uv_loop_s *loop;
 	uint16_t port;
 	struct epmd_node node;
-	uv_timer_t timer;           /* a deadline while asking, a retry while idle */
-	struct register_conn *conn; /* while asking and when done */
-	struct epmd_serve *serve;   /* while serving */
-	bool told_taken;            /* the owner knows that the name is taken */
-	unsigned unanswered;        /* attempts in a row */
+	uv_timer_t timer;           /* timeout when pending, retry delay when idle */
+	struct register_conn *conn; /* set when pending or registered */
+	struct epmd_serve *serve;   /* embedded EPMD, set when serving */
+	bool told_taken;            /* the name conflict was reported through cb */
+	unsigned unanswered;        /* consecutive attempts without a response */
 	epmd_register_cb cb;
 	void *arg;
 	bool closing;
-	size_t open; /* handles, connections and servers that are not closed */
+	size_t open; /* handles, connections and servers not yet closed */
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
 };
@@ -100,7 +100,8 @@ static void conn_drop(struct epmd_register *r)
 		uv_close((uv_handle_t *)&c->tcp, conn_closed);
 }
 
-/* Something holds EPMD's port, but does not speak like one. */
+/* Count an attempt that got no response. Repeated failures are reported once, since they suggest
+ * that another program is using the EPMD port. */
 static void note_unanswered(struct epmd_register *r)
 {
 	if (++r->unanswered == EPMD_UNANSWERED_TOLD)
@@ -136,7 +137,7 @@ static void retry_in(struct epmd_register *r, uint64_t ms)
 static void serve_instead(struct epmd_register *r)
 {
 	if (epmd_serve_open(r->loop, r->port, false, NULL, NULL, &r->serve) != ST_OK) {
-		/* Another node was faster to take the port over, or has yet to answer. */
+		/* Another node bound the port first, or is not accepting connections yet. */
 		retry_in(r, EPMD_RETRY_MS);
 		return;
 	}
@@ -198,7 +199,7 @@ static void conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	if (n < 0) {
 		if (r->state == REGISTER_ASKING)
 			note_unanswered(r);
-		/* It died: take over at once, unless somebody else does. */
+		/* If EPMD exited after registration, retry immediately to take over its port. */
 		retry_in(r, r->state == REGISTER_DONE ? 0 : EPMD_RETRY_MS);
 		return;
 	}
@@ -206,7 +207,7 @@ static void conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	if (r->state == REGISTER_ASKING)
 		on_answer(r);
 	else
-		buf_reset(&c->in); /* EPMD has nothing more to say */
+		buf_reset(&c->in); /* no data is expected after registration */
 }
 
 static void conn_connected(uv_connect_t *req, int status)

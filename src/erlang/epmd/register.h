@@ -1,9 +1,8 @@
-/* Keeps one node's name known at the host's EPMD, for ever.
+/* Keeps a node name registered with the local Erlang Port Mapper Daemon (EPMD).
  *
- *     asking ──registered──► registered ──it died──► asking
- *       │  ▲
- *       │  └──────────── port taken meanwhile
- *       └──nobody answers──► serving the protocol ourselves, until closed */
+ * The node registers again whenever its connection to EPMD is lost. If no EPMD is listening, the
+ * node runs an embedded one until the registration is closed. If another process binds the port
+ * first, the node registers with that process instead. */
 #ifndef ERLANG_EPMD_REGISTER_H
 #define ERLANG_EPMD_REGISTER_H
 
@@ -15,13 +14,19 @@
 struct uv_loop_s;
 struct epmd_register;
 
-/* What happened, as a line for the trace; taken: no other node finds this one, because the name
- * belongs to another or because EPMD does not answer. */
+/* Reports a change in EPMD registration status. text is a message for the log. failed is true if
+ * other nodes cannot discover this one, because its name is in use or EPMD is not responding. */
 typedef void (*epmd_register_cb)(void *arg, bool taken, const char *text);
 
+/* Start registering node with the local EPMD on port, and keep it registered until
+ * epmd_register_close(). Starts an embedded EPMD if none is listening. Copies *node and reports
+ * status changes through cb. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port,
                                        const struct epmd_node *node, epmd_register_cb cb, void *arg,
                                        struct epmd_register **ret);
+
+/* Unregister the node, stop the embedded EPMD if there is one, and free r asynchronously.
+ * closed_cb, if not NULL, is called once all handles are closed. */
 void epmd_register_close(struct epmd_register *r, void (*closed_cb)(void *arg), void *arg);
 
 #endif

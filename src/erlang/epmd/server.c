@@ -1,4 +1,4 @@
-/* EPMD's sockets; see server.h. */
+/* EPMD TCP server. See server.h. */
 #include "erlang/epmd/server.h"
 
 #include <assert.h>
@@ -10,7 +10,7 @@
 #include "net/listener.h"
 #include "net/socket.h"
 
-/* The registration that needs no connection; places have greater numbers. */
+/* Connection ID reserved for the in-process registration. Real connections have higher IDs. */
 enum { CONN_OF_OWNER = 1 };
 
 struct epmd_serve {
@@ -18,7 +18,7 @@ struct epmd_serve {
 	struct listener *listener;
 	struct places *places;
 	struct epmd_server table;
-	size_t handles; /* that are not closed */
+	size_t handles; /* handles not yet closed */
 	bool closing;
 	void (*quit_cb)(void *arg);
 	void *quit_arg;
@@ -29,9 +29,9 @@ struct epmd_serve {
 struct serve_conn {
 	struct epmd_serve *serve;
 	uv_tcp_t tcp;
-	struct place place; /* kept by who holds a name: it may be silent */
-	struct buf in;      /* a request that is not complete */
-	char chunk[1024];   /* one read */
+	struct place place; /* exempt from the idle timeout once a name is registered */
+	struct buf in;      /* partially received request */
+	char chunk[1024];   /* read buffer */
 };
 
 static void serve_maybe_closed(struct epmd_serve *s)
@@ -104,7 +104,7 @@ static void conn_answer(struct serve_conn *c, const struct epmd_request *request
 	    buf_status(&out) != ST_OK)
 		after = EPMD_AFTER_CLOSE;
 	bytes = uv_buf_init((char *)out.base, (unsigned)out.len);
-	/* Answers fit into an empty socket buffer; who does not take his is closed. */
+	/* A response fits in an empty socket buffer, so close the connection on a short write. */
 	if (out.len > 0 && uv_try_write((uv_stream_t *)&c->tcp, &bytes, 1) != (int)out.len)
 		after = EPMD_AFTER_CLOSE;
 	buf_close(&out);
@@ -165,7 +165,7 @@ static void on_leave(void *arg, struct place *place)
 	conn_close(CONTAINER_OF(place, struct serve_conn, place));
 }
 
-/* Takes the socket on success. */
+/* Create the connection limiter and start accepting on fd. Takes ownership of fd on success. */
 static enum status serve_start(struct epmd_serve *s, int fd)
 {
 	const unsigned most = listener_places(EPMD_CONNS_MAX, LISTENER_STRANGERS);

@@ -1,4 +1,4 @@
-/* EPMD's sockets: serves the protocol of erlang/dist/epmd.h on one port, in a node or alone. */
+/* TCP server for the EPMD protocol in erlang/dist/epmd.h. Runs embedded in a node or standalone. */
 #ifndef ERLANG_EPMD_SERVER_H
 #define ERLANG_EPMD_SERVER_H
 
@@ -11,13 +11,16 @@
 struct uv_loop_s;
 struct epmd_serve;
 
-/* Listen on all addresses. ST_EXISTS: somebody else does. quit_cb comes when a KILL is obeyed
- * (only with may_stop). */
+/* Start an Erlang port mapper (EPMD) that listens on port on all addresses. If allow_kill is set,
+ * quit_cb is called when a KILL request is accepted. Returns ST_EXISTS if the port is already in
+ * use. */
 CHECKED enum status epmd_serve_open(struct uv_loop_s *loop, uint16_t port, bool may_stop,
                                     void (*quit_cb)(void *arg), void *arg, struct epmd_serve **ret);
-/* Close everything; closed_cb (or NULL) comes when the memory is free. */
+/* Close the EPMD listener and all its connections, and free s asynchronously. closed_cb, if not
+ * NULL, is called once all handles are closed. */
 void epmd_serve_close(struct epmd_serve *s, void (*closed_cb)(void *arg), void *arg);
-/* Register a node that lives in this very process. ST_EXISTS: the name is taken. */
+/* Register a node that runs in the same process as this EPMD, without a connection. Returns
+ * ST_EXISTS if the name is already registered. */
 CHECKED enum status epmd_serve_register(struct epmd_serve *s, const struct epmd_node *node);
 
 #endif

@@ -1,4 +1,4 @@
-/* Calls: of funs, of functions known here, and of the host's. */
+/* Function application for funs, built-in functions and functions provided by the host. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,7 +31,8 @@ static const struct term *undefined(struct machine *m, const char *module, const
 	return NULL;
 }
 
-/* The answer to a host call of an earlier run, or of this one. */
+/* Return the result of a host call recorded in this or an earlier run of the program. Returns NULL
+ * and sets m->signal if the call is pending or failed. */
 static const struct term *answered(struct machine *m, const struct host_call *c, const char *module,
                                    const char *function, size_t n)
 {
@@ -130,7 +131,7 @@ static enum match match_head(struct machine *m, const struct ast_clause *c,
 	return result;
 }
 
-/* One call of a fun of ours; its own tail call is left in m->tail_fun. */
+/* Call an interpreted fun once. A tail call is left in m->tail_fun for the caller to execute. */
 static const struct term *call_closure(struct machine *m, const struct term *fun,
                                        const struct term *const args[])
 {

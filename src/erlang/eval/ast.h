@@ -1,31 +1,34 @@
-/* A parsed program. Patterns and guards are expressions, too: what matches decides. */
+/* Abstract syntax tree of an Erlang program. Patterns and guards use the same nodes as expressions
+ * and are interpreted according to context. */
 #ifndef ERLANG_EVAL_AST_H
 #define ERLANG_EVAL_AST_H
 
 #include "erlang/term/term.h"
 
+/* Kind of an Erlang syntax tree node. The comments list the fields of struct ast that each kind
+ * uses. */
 enum ast_kind {
 	AST_LITERAL,   /* value */
 	AST_VAR,       /* name; "_" matches anything */
-	AST_LIST,      /* kids; tail */
-	AST_TUPLE,     /* kids */
-	AST_MAP,       /* kids: key, value, key, value...; tail: the map that is updated */
+	AST_LIST,      /* [children | tail] */
+	AST_TUPLE,     /* {children} */
+	AST_MAP,       /* children: alternating keys and values; tail: map to update */
 	AST_BINARY,    /* segments */
-	AST_UNARY,     /* op kid */
-	AST_BINARY_OP, /* kid op kid */
+	AST_UNARY,     /* op children[0] */
+	AST_BINARY_OP, /* children[0] op children[1] */
 	AST_ANDALSO,
 	AST_ORELSE,
-	AST_MATCH,     /* kid = kid */
-	AST_CALL,      /* kids: what is called, arguments */
-	AST_REMOTE,    /* kid : kid */
-	AST_BLOCK,     /* kids, evaluated in order */
-	AST_CASE,      /* kid; clauses */
+	AST_MATCH,     /* children[0] = children[1] */
+	AST_CALL,      /* children: callee, then arguments */
+	AST_REMOTE,    /* children: module, function */
+	AST_BLOCK,     /* children, evaluated in order */
+	AST_CASE,      /* case children[0] of clauses */
 	AST_IF,        /* clauses */
-	AST_TRY,       /* kids: body; clauses: of; catches; after */
-	AST_CATCH,     /* kid */
-	AST_FUN,       /* clauses; name when it has one */
-	AST_FUN_REF,   /* kids: function, arity; or module, function, arity */
-	AST_LIST_COMP, /* kid; generators and filters */
+	AST_TRY,       /* children: body; clauses: "of" section; catches; after */
+	AST_CATCH,     /* catch children[0] */
+	AST_FUN,       /* clauses; name, for a named fun */
+	AST_FUN_REF,   /* children: optional module, then function and arity */
+	AST_LIST_COMP, /* [children[0] || qualifiers] */
 	AST_BIN_COMP,
 };
 
@@ -62,7 +65,7 @@ enum ast_op {
 enum segment_type {
 	SEGMENT_INTEGER,
 	SEGMENT_FLOAT,
-	SEGMENT_BINARY, /* bytes or bits: as its unit says */
+	SEGMENT_BINARY, /* binary or bitstring, depending on the unit */
 	SEGMENT_UTF8,
 	SEGMENT_UTF16,
 	SEGMENT_UTF32,
@@ -70,45 +73,48 @@ enum segment_type {
 
 struct ast;
 
-/* One field of a binary: Value:Size/Type. */
+/* One segment of an Erlang bit syntax expression or pattern: Value:Size/Type. */
 struct ast_segment {
 	const struct ast *value;
-	const struct ast *size; /* NULL: the type's own */
+	const struct ast *size; /* NULL for the type's default size */
 	enum segment_type type;
 	bool little;
 	bool is_signed;
-	unsigned unit; /* bits that size counts */
+	unsigned unit; /* the segment has size * unit bits */
 };
 
+/* One clause of an Erlang fun, case, if or try expression: Patterns when Guards -> Body. */
 struct ast_clause {
-	const struct ast **patterns; /* of a fun: one per argument; of a catch: class, reason */
+	const struct ast **patterns; /* one per fun argument, or class and reason in a catch */
 	size_t n_patterns;
-	const struct ast *stack;   /* of a catch: the variable of the stack trace, or NULL */
-	const struct ast **guards; /* alternatives, each an AST_BLOCK of tests; none: true */
+	const struct ast *stack;   /* stack trace variable of a catch clause, or NULL */
+	const struct ast **guards; /* optional alternatives, each an AST_BLOCK of tests */
 	size_t n_guards;
 	const struct ast *body; /* AST_BLOCK */
 };
 
-/* Of a comprehension: a filter, or a generator with a pattern. */
+/* A qualifier of an Erlang comprehension: a generator (pattern <- source) or a filter
+ * expression. */
 struct ast_qualifier {
-	const struct ast *pattern; /* NULL: a filter */
+	const struct ast *pattern; /* NULL for a filter */
 	const struct ast *source;
-	bool bits; /* <= */
+	bool bits; /* bitstring generator (<=) */
 };
 
 struct builtin;
 
+/* A node of an Erlang syntax tree. kind determines which fields are used; see enum ast_kind. */
 struct ast {
 	enum ast_kind kind;
 	enum ast_op op;
 	unsigned line;
 	unsigned column;
-	const struct term *value; /* LITERAL */
-	const char *name;         /* VAR, FUN: interned, so that equal names are equal pointers */
+	const struct term *value; /* value of an AST_LITERAL */
+	const char *name;         /* variable or fun name; interned, so comparable by pointer */
 	const struct ast **kids;
 	size_t n_kids;
 	const struct ast *tail;
-	const bool *exact; /* MAP: per pair, := instead of => */
+	const bool *exact; /* for each AST_MAP pair, true for := and false for => */
 	const struct ast_clause *clauses;
 	size_t n_clauses;
 	const struct ast_clause *catches;
@@ -116,7 +122,7 @@ struct ast {
 	const struct ast *after;
 	const struct ast_segment *segments;
 	const struct ast_qualifier *qualifiers;
-	size_t n_items; /* segments or qualifiers */
+	size_t n_items; /* number of segments or qualifiers */
 };
 
 #endif

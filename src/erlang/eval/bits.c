@@ -1,4 +1,4 @@
-/* <<...>>: making binaries. */
+/* Construction of bitstrings from Erlang bit syntax expressions (<<...>>). */
 #include "erlang/eval/bits.h"
 
 #include <assert.h>
@@ -115,7 +115,8 @@ static bool badarg(struct machine *m)
 	return false;
 }
 
-/* The low n bits in two's complement, least significant byte first. */
+/* Store the low len bytes of integer v in little-endian two's complement. magnitude is scratch
+ * space for the absolute value. */
 static void to_little(const struct term *v, uint8_t *bytes, size_t len, uint8_t *magnitude)
 {
 	const size_t count = integer_byte_count(v);

@@ -1,34 +1,47 @@
-/* Bits, as binaries are made of them. */
+/* Bit-level helpers for constructing and matching Erlang bitstrings. */
 #ifndef ERLANG_EVAL_BITS_H
 #define ERLANG_EVAL_BITS_H
 
 #include "erlang/eval/machine.h"
 
+/* Growable buffer for building an Erlang bitstring. */
 struct bits_writer {
-	struct buf bytes; /* the last byte filled from its high end */
+	struct buf bytes; /* filled most significant bit first */
 	size_t n;         /* bits written */
 };
 
+/* Initialize an empty bitstring writer. Release it with bits_writer_close(). */
 void bits_writer_init(struct bits_writer *w);
+
+/* Free the writer's buffer. */
 void bits_writer_close(struct bits_writer *w);
+
+/* Return the bits written so far as a bitstring term in the evaluator's arena, or NULL if a memory
+ * limit was exceeded. */
 const struct term *bits_writer_term(struct machine *m, struct bits_writer *w);
 
-/* The first n bits of a binary. */
+/* Append the first n bits of bitstring t, which must be at least that long. Returns false and sets
+ * m->signal if an evaluation limit is exceeded. */
 bool bits_append(struct machine *m, struct bits_writer *w, const struct term *t, size_t n);
-/* n bits of bytes from a bit offset on. */
+/* Append n bits of bytes, starting at bit_offset. Returns false and sets m->signal if an evaluation
+ * limit is exceeded. */
 bool bits_put(struct machine *m, struct bits_writer *w, const uint8_t *bytes, size_t from,
               size_t n);
 
-/* Copies n bits to the front of ret; the rest of its last byte is 0. */
+/* Copy n bits of bytes, starting at bit_offset, to the start of ret, which must hold (n + 7) / 8
+ * bytes. Unused bits of the last byte are cleared. */
 void bits_copy(uint8_t *ret, const uint8_t *bytes, size_t from, size_t n);
 
-/* Bits of a field whose size is given or implied. false with a signal, or, without one, when the
- * size is not a sensible number. */
+/* Evaluate the size in bits of a bit syntax segment. The default is 64 for floats and 8 otherwise.
+ * Returns false with m->signal set if evaluation fails or the size exceeds the limit, and false
+ * without a signal if the size is not a non-negative small integer. */
 bool bits_field_size(struct machine *m, const struct ast_segment *s, const struct binding **env,
                      size_t *ret);
 
-/* IEEE 754 half precision. */
+/* Convert an IEEE 754 half-precision bit pattern to a double. */
 double bits_half_to_double(uint16_t half);
+
+/* Round a finite double to an IEEE 754 half-precision bit pattern. Overflow yields infinity. */
 uint16_t bits_double_to_half(double v);
 
 #endif

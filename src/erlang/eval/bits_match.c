@@ -1,4 +1,4 @@
-/* <<...>> = Value: taking binaries apart. */
+/* Matching of bitstrings against Erlang bit syntax patterns (<<...>> = Value). */
 #include <assert.h>
 #include <math.h>
 #include <string.h>
@@ -7,12 +7,12 @@
 #include "erlang/eval/bits.h"
 #include "erlang/term/integer.h"
 
-/* A binary while it is taken apart. */
+/* Read cursor over the bitstring being matched. */
 struct reader {
 	const struct term *value;
 	const uint8_t *bytes;
-	size_t at;   /* next bit */
-	size_t size; /* bits */
+	size_t at;   /* offset of the next bit */
+	size_t size; /* total length in bits */
 };
 
 static const struct term *take_bits(struct machine *m, struct reader *r, size_t n)
@@ -36,7 +36,8 @@ static const struct term *take_bits(struct machine *m, struct reader *r, size_t 
 	return t == NULL ? machine_limit(m, NULL) : t;
 }
 
-/* n bits, least significant byte first. */
+/* Copy the next n bits into bytes as a little-endian integer, without advancing the reader. little
+ * gives the byte order of the input. */
 static void read_little(const struct reader *r, size_t n, bool little, uint8_t *bytes)
 {
 	const size_t len = (n + 7) / 8;
@@ -49,7 +50,7 @@ static void read_little(const struct reader *r, size_t n, bool little, uint8_t *
 			bytes[len - 1] = (uint8_t)(bytes[len - 1] >> (8 - part));
 		return;
 	}
-	/* From the low end, a byte at a time. */
+	/* Big-endian input: copy one byte at a time, least significant first. */
 	for (size_t i = 0; i < len; i++) {
 		size_t width = i + 1 < len || part == 0 ? 8 : part;
 		uint8_t byte = 0;
@@ -90,7 +91,8 @@ static const struct term *take_integer(struct machine *m, struct reader *r, size
 	return t;
 }
 
-/* A float, or NULL without a signal: the bits are none. */
+/* Read an n-bit float. Returns NULL without setting m->signal if the bits are not a finite 16-, 32-
+ * or 64-bit float. */
 static const struct term *take_float(struct machine *m, struct reader *r, size_t n, bool little)
 {
 	uint8_t bytes[8];
@@ -167,7 +169,8 @@ static const struct term *take_unicode(struct machine *m, struct reader *r,
 	return utf8_is_code_point(code) ? term_int(m->arena, code) : NULL;
 }
 
-/* The value of the next field, or NULL: with a signal, or because the bits do not fit. */
+/* Read the value of the next segment. Returns NULL if the input does not match, or on an error, in
+ * which case m->signal is set. */
 static const struct term *take(struct machine *m, struct reader *r, const struct ast_segment *s,
                                bool last, const struct binding **env)
 {
@@ -244,7 +247,7 @@ enum match bits_match(struct machine *m, const struct ast *pattern, const struct
 	return result;
 }
 
-/* Bits that a pattern takes whatever its values; false when that is not known beforehand. */
+/* Compute the size of a pattern in bits. Returns false if the size is not a constant. */
 static bool fixed_size(struct machine *m, const struct ast *pattern, const struct binding *env,
                        size_t *ret)
 {
@@ -279,6 +282,6 @@ enum match bits_match_at(struct machine *m, const struct ast *pattern, const str
 	if (result == MATCH_YES)
 		*at = r.at;
 	else if (result == MATCH_NO && fixed_size(m, pattern, *env, &size) && size <= r.size - *at)
-		*at += size; /* a field differs: Erlang goes on behind it */
+		*at += size; /* skip the non-matching element, as Erlang does */
 	return m->signal == SIGNAL_NONE ? result : MATCH_FAILED;
 }

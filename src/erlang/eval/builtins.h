@@ -1,4 +1,4 @@
-/* What the tables of built-in functions share. */
+/* Tables and shared helpers for the Erlang evaluator's built-in functions. */
 #ifndef ERLANG_EVAL_BUILTINS_H
 #define ERLANG_EVAL_BUILTINS_H
 
@@ -8,7 +8,8 @@
 	static const struct term *name(struct machine *m __attribute__((unused)), \
 	                               const struct term *const args[] __attribute__((unused)))
 
-/* Walks a list to its end: nil, or what is there instead. Each round costs a step. */
+/* Iterate l over the cons cells of a proper or improper list. Each iteration is charged one
+ * evaluation step, and the loop stops early if m->signal is set. */
 /* NOLINTBEGIN(bugprone-macro-parentheses): l is the name of the variable */
 #define EACH(m, l, list)                                                                        \
 	for (const struct term *l = (list);                                                     \
@@ -16,38 +17,41 @@
 	     l = term_tail(l))
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-/* The functions of one module; ends with a row without a name. */
+/* Built-in function tables, one or more per Erlang module. Each ends with an entry whose name is
+ * NULL. */
 extern const struct builtin builtins_erlang[];
-extern const struct builtin builtins_guards[];  /* of erlang: tests and parts of terms */
-extern const struct builtin builtins_convert[]; /* of erlang: from one kind to another */
+extern const struct builtin builtins_guards[];  /* erlang: functions allowed in guards */
+extern const struct builtin builtins_convert[]; /* erlang: type conversions */
 extern const struct builtin builtins_lists[];
-extern const struct builtin builtins_lists_make[];  /* of lists: making and flattening */
-extern const struct builtin builtins_lists_order[]; /* of lists: sorting and keys */
-extern const struct builtin builtins_lists_split[]; /* of lists: parts and pairs */
+extern const struct builtin builtins_lists_make[];  /* lists: construction and flattening */
+extern const struct builtin builtins_lists_order[]; /* lists: sorting and key lookup */
+extern const struct builtin builtins_lists_split[]; /* lists: splitting and zipping */
 extern const struct builtin builtins_maps[];
 extern const struct builtin builtins_string[];
-extern const struct builtin builtins_string_old[]; /* of string: its older functions */
+extern const struct builtin builtins_string_old[]; /* string: obsolete API */
 extern const struct builtin builtins_proplists[];
 extern const struct builtin builtins_binary[];
 extern const struct builtin builtins_unicode[];
 extern const struct builtin builtins_math[];
-extern const struct builtin builtins_help[]; /* of the shell: help(Module) */
+extern const struct builtin builtins_help[]; /* shell: help/0,1,2 */
 extern const struct builtin builtins_io[];
 extern const struct builtin builtins_io_lib[];
 extern const struct builtin builtins_ordsets[];
 
+/* Raise the Erlang error badarg. Always returns NULL. */
 static inline const struct term *badarg(struct machine *m)
 {
 	return machine_error_atom(m, "badarg");
 }
 
-/* No clause of the function takes these arguments. */
+/* Raise the Erlang error function_clause (no clause matches the arguments). Always returns NULL. */
 static inline const struct term *no_clause(struct machine *m)
 {
 	return machine_error_atom(m, "function_clause");
 }
 
-/* An integer that fits; false without a signal. */
+/* If t is an integer other than a bignum, store it in *ret and return true. Otherwise return false
+ * without raising an exception. */
 static inline bool small_int(const struct term *t, int64_t *ret)
 {
 	if (term_type(t) != TERM_INT)
@@ -56,9 +60,11 @@ static inline bool small_int(const struct term *t, int64_t *ret)
 	return true;
 }
 
-/* What a predicate says of x; anything but a boolean is an error with that tag. */
+/* Result of call_predicate(). PREDICATE_FAILED means that evaluation stopped; see m->signal. */
 enum verdict { VERDICT_FALSE, VERDICT_TRUE, VERDICT_FAILED };
 
+/* Call the Erlang predicate fun on x. A non-boolean result raises the error {tag, Result}. Returns
+ * PREDICATE_FAILED in that case, or if the call itself fails. */
 static inline enum verdict ask(struct machine *m, const struct term *fun, const struct term *x,
                                const char *tag)
 {

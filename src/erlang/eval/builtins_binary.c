@@ -1,4 +1,4 @@
-/* Modules binary and unicode. */
+/* Built-in functions of the Erlang binary and unicode modules. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -13,7 +13,8 @@ static bool bytes_of(const struct term *t, struct term_bytes *ret)
 	return true;
 }
 
-/* Patterns: one binary or a list of them. At one place the longest counts. */
+/* Search patterns, given as one binary or a list of binaries. If several match at the same offset,
+ * the longest wins. */
 struct patterns {
 	struct vec at;
 };
@@ -35,7 +36,7 @@ static bool patterns_of(struct machine *m, const struct term *t, struct patterns
 	return true;
 }
 
-/* Length of the longest pattern at a place; 0: none. */
+/* Return the length of the longest pattern that matches at this position, or 0 if none does. */
 static size_t longest_at(const struct patterns *p, const uint8_t *at, size_t left)
 {
 	size_t best = 0;
@@ -49,7 +50,8 @@ static size_t longest_at(const struct patterns *p, const uint8_t *at, size_t lef
 	return best;
 }
 
-/* The next match from `from` on; false: none, or a signal. */
+/* Find the first match at or after offset from. Returns false if there is none, or if the step
+ * limit is exceeded (m->signal is set). */
 static bool next_match(struct machine *m, const struct patterns *p, const struct term_bytes *b,
                        size_t from, size_t *ret_at, size_t *ret_len)
 {
@@ -108,8 +110,8 @@ BUILTIN(matches)
 
 struct split_options {
 	bool global;
-	bool trim;     /* empty parts at the end are dropped */
-	bool trim_all; /* all empty parts are dropped */
+	bool trim;     /* drop trailing empty parts */
+	bool trim_all; /* drop all empty parts */
 };
 
 static bool split_options_of(const struct term *t, struct split_options *ret)
@@ -366,7 +368,7 @@ BUILTIN(to_binary_2)
 	return characters(m, args[0], args[1], false);
 }
 
-/* Out as Latin-1, or as UTF-8 for any other name. */
+/* unicode:characters_to_binary/3. Any output encoding other than latin1 is treated as UTF-8. */
 BUILTIN(to_binary_3)
 {
 	struct chars c;

@@ -1,4 +1,4 @@
-/* Module erlang: from one kind of term to another. */
+/* Built-in functions of the erlang module: type conversions. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +13,9 @@
 
 enum { NUMBER_TEXT_MAX = INTEGER_BITS_MAX + 16, DECIMALS_MAX = 253 };
 
-/* The text of a list of Latin-1 characters (list) or of a binary; NULL: it is neither. The
- * caller closes out. */
+/* Convert t, a Latin-1 character list if list is set and a binary otherwise, to a C string stored
+ * in out. Returns NULL if t has the wrong type or contains a NUL. The caller must always close
+ * out. */
 static const char *plain_text(struct machine *m, const struct term *t, bool list, struct buf *out)
 {
 	buf_init(out, EVAL_TEXT_MAX);
@@ -121,7 +122,8 @@ BUILTIN(binary_to_integer_2)
 	return to_integer_in(m, args, false);
 }
 
-/* [+-]digits.digits[e[+-]digits]: less than strtod() takes. */
+/* Check for Erlang float syntax, [+-]digits.digits[e[+-]digits], which is stricter than
+ * strtod(). */
 static bool is_float_text(const char *text)
 {
 	size_t n = strspn(text, "+-") > 1 ? 0 : strspn(text, "+-");

@@ -1,4 +1,4 @@
-/* Module erlang: tuples, exceptions, calls, and the operators as functions. */
+/* Built-in functions of the erlang module: tuples, exceptions, apply and operators. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -52,7 +52,8 @@ BUILTIN(do_raise)
 	return badarg(m);
 }
 
-/* The elements of a tuple with room for one more. */
+/* Copy the elements of a tuple into an arena array with one spare slot. Returns NULL if an
+ * evaluation limit is exceeded. */
 static const struct term **elements(struct machine *m, const struct term *t, size_t *ret_n)
 {
 	const size_t n = term_tuple_size(t);
@@ -274,7 +275,8 @@ BUILTIN(from_external)
 	return st == ST_OK ? t : badarg(m);
 }
 
-/* Hidden in Erlang, too, but what lists:map(fun erlang:'+'/2...) needs. */
+/* Define an operator as a function. These are undocumented in Erlang, but references such as fun
+ * erlang:'+'/2 need them. */
 #define OPERATOR(function, op)                                   \
 	BUILTIN(function)                                        \
 	{                                                        \

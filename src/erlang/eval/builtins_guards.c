@@ -1,4 +1,4 @@
-/* Module erlang: what guards may call. */
+/* Built-in functions of the erlang module that are allowed in guards. */
 #include <math.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
-/* Modules io and io_lib. Output is collected for the caller of the evaluation. */
+/* Built-in functions of the Erlang io and io_lib modules. Output is buffered and returned to the
+ * caller of the evaluator. */
 #include <string.h>
 
 #include "base/utf8.h"
@@ -35,7 +36,7 @@ BUILTIN(io_format_2)
 	return format_out(m, args[0], args[1]);
 }
 
-/* The device is ignored: there is one. */
+/* io:format/3. The device argument is ignored because there is only one output stream. */
 BUILTIN(io_format_3)
 {
 	return format_out(m, args[1], args[2]);
@@ -142,7 +143,7 @@ BUILTIN(io_lib_printable_unicode)
 	return term_bool(m->arena, printable(args[0], true));
 }
 
-/* help/0,1,2 print what the host's erlmcp_help:text tells. */
+/* Implement help/0,1,2 by printing the text returned by the host function erlmcp_help:text. */
 static const struct term *help(struct machine *m, const struct term *const args[], size_t n)
 {
 	const struct term *told = apply_function(m, "erlmcp_help", "text", args, n);

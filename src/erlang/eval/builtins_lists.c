@@ -1,4 +1,4 @@
-/* Module lists: walking, folding, building. */
+/* Built-in functions of the Erlang lists module: traversal, folds and concatenation. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -285,7 +285,8 @@ BUILTIN(member)
 	return term_bool(m->arena, false);
 }
 
-/* The list behind its first n elements, or NULL: it is shorter. */
+/* Return the tail of l after n elements, or NULL if l is too short or the step limit is
+ * exceeded. */
 static const struct term *skip(struct machine *m, const struct term *l, int64_t n)
 {
 	for (; n > 0; n--) {

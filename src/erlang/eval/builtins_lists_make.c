@@ -1,11 +1,11 @@
-/* Module lists: making lists, and making them flat. */
+/* Built-in functions of the Erlang lists module: construction and flattening. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
-/* The text of one element of concat/1. */
+/* Convert one element of the argument of lists:concat/1 to a string. */
 static const struct term *thing_to_list(struct machine *m, const struct term *t)
 {
 	static const char *const makers[] = {

@@ -1,4 +1,4 @@
-/* Module lists: order, and lists of tuples with a key. */
+/* Built-in functions of the Erlang lists module: sorting, merging and keyed tuple lists. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -6,10 +6,10 @@
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
 
-/* How elements are compared; NULL fun: by term order. */
+/* Ordering for a list sort. Erlang term order is used if fun is NULL. */
 struct order {
-	const struct term *fun; /* (X, Y) -> boolean(): X may come before Y */
-	size_t key;             /* element of the tuples, from 1; 0: the term itself */
+	const struct term *fun; /* fun(X, Y) that returns true if X may precede Y */
+	size_t key;             /* 1-based tuple index of the key, or 0 for the whole term */
 };
 
 static const struct term *key_of(const struct order *o, const struct term *t)
@@ -17,7 +17,7 @@ static const struct term *key_of(const struct order *o, const struct term *t)
 	return o->key == 0 ? t : term_element(t, o->key - 1);
 }
 
-/* May x come before y? */
+/* Return true if x sorts before or equal to y. */
 static bool before(struct machine *m, const struct order *o, const struct term *x,
                    const struct term *y)
 {
@@ -52,7 +52,7 @@ static void merge(struct machine *m, const struct order *o, const struct term **
 	}
 }
 
-/* A stable merge sort, from the bottom up. */
+/* Sort v with a stable bottom-up merge sort. */
 static bool sort_vec(struct machine *m, const struct order *o, struct vec *v)
 {
 	const struct term **from = v->at;
@@ -78,7 +78,7 @@ static bool sort_vec(struct machine *m, const struct order *o, struct vec *v)
 	return true;
 }
 
-/* Of neighbours that are equal the first one stays. */
+/* Remove consecutive equal elements, keeping the first of each run. */
 static void drop_equals(struct machine *m, const struct order *o, struct vec *v)
 {
 	size_t kept = 0;
@@ -167,7 +167,7 @@ BUILTIN(ukeysort)
 	return key_arg(args[0], &o) ? sorted(m, &o, args[1], true) : no_clause(m);
 }
 
-/* Two sorted lists into one. */
+/* lists:merge/2. Merge two sorted lists. */
 BUILTIN(merge_2)
 {
 	const struct order o = {NULL, 0};
@@ -208,7 +208,8 @@ static bool has_key(const struct term *t, size_t n, const struct term *key)
 	       term_compare(term_element(t, n - 1), key, false) == 0;
 }
 
-/* The cell whose tuple has the key, nil when none has, NULL with a signal. */
+/* Return the first cons cell whose tuple has key at the given position, or nil if there is none.
+ * Returns NULL and sets m->signal on error. */
 static const struct term *find_key(struct machine *m, const struct term *key,
                                    const struct term *position, const struct term *list)
 {
@@ -252,7 +253,7 @@ BUILTIN(keysearch)
 	return term_tuple2(m->arena, term_atom(m->arena, "value"), term_head(cell));
 }
 
-/* The list with what is at cell replaced: by x and what follows, or, x NULL, by what follows. */
+/* Return a copy of list with the element at cell replaced by x, or removed if x is NULL. */
 static const struct term *with_cell(struct machine *m, const struct term *list,
                                     const struct term *cell, const struct term *x)
 {

@@ -1,4 +1,4 @@
-/* Module lists: parts of lists, and several lists side by side. */
+/* Built-in functions of the Erlang lists module: sublists, splitting and zipping. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -13,7 +13,8 @@ BUILTIN(droplast)
 	return vec_list(m, &v);
 }
 
-/* Elements before the first one that the predicate refuses; *ret_rest: from that one on. */
+/* Append the leading elements that satisfy the predicate fun to v, and store the rest of the list
+ * in *ret_rest. Returns false on error. */
 static bool while_true(struct machine *m, const struct term *fun, const struct term *list,
                        struct vec *v, const struct term **ret_rest)
 {
@@ -130,7 +131,7 @@ BUILTIN(split)
 	return term_tuple2(m->arena, vec_list(m, &v), l);
 }
 
-/* From the first'th element on, at most n of them. */
+/* Return up to n elements of l, starting at the 1-based index first. */
 static const struct term *part(struct machine *m, const struct term *l, int64_t first, int64_t n)
 {
 	struct vec v = {0};
@@ -170,7 +171,8 @@ BUILTIN(sublist_3)
 	return part(m, args[0], first, n);
 }
 
-/* Lists of the same length side by side, each row given to the fun, or made a tuple. */
+/* Zip n lists of equal length. Corresponding elements are combined by fun, or into a tuple if fun
+ * is NULL. */
 static const struct term *zip(struct machine *m, const struct term *fun,
                               const struct term *const lists[], size_t n)
 {

@@ -1,4 +1,4 @@
-/* Module maps. */
+/* Built-in functions of the Erlang maps module. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -13,7 +13,7 @@ static bool is_map(const struct term *t)
 	return term_type(t) == TERM_MAP;
 }
 
-/* Pairs being collected. */
+/* Keys and values of a map under construction, in parallel vectors. */
 struct pairs {
 	struct vec keys;
 	struct vec values;
@@ -211,7 +211,8 @@ BUILTIN(update_with_4)
 	return update_with(m, args[0], args[1], args[2], args[3]);
 }
 
-/* The pairs whose keys are, or are not, among those of a list or map. */
+/* Return a map of the entries whose keys are in the map key_set if keep is true, or of all other
+ * entries if keep is false. */
 static const struct term *restricted(struct machine *m, const struct term *map,
                                      const struct term *among, bool keep)
 {

@@ -1,4 +1,4 @@
-/* Module math. */
+/* Built-in functions of the Erlang math module. */
 #include <math.h>
 
 #include "erlang/eval/builtins.h"

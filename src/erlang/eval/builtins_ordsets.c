@@ -1,4 +1,4 @@
-/* Module ordsets: sets as sorted lists. */
+/* Built-in functions of the Erlang ordsets module, which represents sets as sorted lists. */
 #include "erlang/eval/builtins.h"
 
 BUILTIN(new)

@@ -1,9 +1,9 @@
-/* Module proplists. */
+/* Built-in functions of the Erlang proplists module. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
 
-/* Is x the entry of key: {Key, ...}, or the bare atom? */
+/* Return true if x is a property list entry for key: either {Key, ...} or the bare atom Key. */
 static bool is_entry(const struct term *x, const struct term *key)
 {
 	if (term_type(x) == TERM_TUPLE && term_tuple_size(x) >= 1)
@@ -11,7 +11,8 @@ static bool is_entry(const struct term *x, const struct term *key)
 	return term_type(x) == TERM_ATOM && term_compare(x, key, true) == 0;
 }
 
-/* The value of an entry: true for a bare atom; NULL: it has none, or memory ran out. */
+/* Return the value of an entry, which is true for a bare atom. Returns NULL if the entry is a tuple
+ * other than a pair, or if allocation fails. */
 static const struct term *entry_value(struct machine *m, const struct term *x)
 {
 	if (term_type(x) == TERM_ATOM)
@@ -19,7 +20,7 @@ static const struct term *entry_value(struct machine *m, const struct term *x)
 	return term_tuple_size(x) == 2 ? term_element(x, 1) : NULL;
 }
 
-/* The first entry of key; NULL: none, or a signal. */
+/* Return the first entry for key. Returns NULL if there is none, or on error (m->signal is set). */
 static const struct term *first_entry(struct machine *m, const struct term *key,
                                       const struct term *list)
 {
@@ -152,7 +153,7 @@ BUILTIN(get_keys)
 	return list == NULL ? NULL : apply_function(m, "lists", "usort", &list, 1);
 }
 
-/* Of equal keys the first entry counts. */
+/* proplists:to_map/1. If a key occurs more than once, the first entry wins. */
 BUILTIN(to_map)
 {
 	struct vec pairs = {0};

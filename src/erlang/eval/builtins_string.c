@@ -1,12 +1,12 @@
-/* Module string: the functions that take lists of characters and binaries alike. Characters are
- * code points; clusters of several are not joined. */
+/* Built-in functions of the Erlang string module that accept both character lists and binaries.
+ * They operate on code points, not grapheme clusters. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
 #include "erlang/eval/limits.h"
 #include "erlang/eval/text.h"
 
-/* Text that came as a binary goes back as one. */
+/* Build a string from n code points: a binary if input is a binary, otherwise a list. */
 static const struct term *like(struct machine *m, const struct term *model, const uint32_t *at,
                                size_t n)
 {
@@ -21,7 +21,7 @@ static bool chars_of(struct machine *m, const struct term *t, struct chars *ret)
 	return false;
 }
 
-/* The same for functions that have clauses for texts only. */
+/* Like get_chars(), but raise function_clause if t is neither a list nor a binary. */
 static bool chars_or_no_clause(struct machine *m, const struct term *t, struct chars *ret)
 {
 	if (term_is_list(t) || term_type(t) == TERM_BINARY)
@@ -88,7 +88,7 @@ BUILTIN(length)
 
 	if (!chars_or_no_clause(m, args[0], &c))
 		return NULL;
-	/* A carriage return and its line feed are one. */
+	/* CRLF counts as one character. */
 	for (size_t i = 0; i < c.n; i++)
 		n += !(i > 0 && c.at[i] == '\n' && c.at[i - 1] == '\r');
 	return term_int(m->arena, n);
@@ -157,7 +157,7 @@ static bool among(uint32_t code, const struct chars *set)
 	return false;
 }
 
-/* What string:trim/1 takes for white space. */
+/* Store the characters that string:trim/1 treats as whitespace in *ret. */
 static bool white_set(struct machine *m, struct chars *ret)
 {
 	static const uint32_t white[] = {9,    10,     11,     12,     13,    32,
@@ -222,7 +222,7 @@ BUILTIN(trim_3)
 	return chars_of(m, args[2], &set) ? trim(m, args[0], front, back, &set) : NULL;
 }
 
-/* Position of pattern in c from `from` on, or -1. */
+/* Return the index of the first occurrence of pattern in c at or after from, or -1. */
 static int64_t find_in(struct machine *m, const struct chars *c, size_t from,
                        const struct chars *pattern)
 {
@@ -325,7 +325,8 @@ BUILTIN(slice_3)
 
 enum where { SPLIT_FIRST, SPLIT_LAST, SPLIT_ALL };
 
-/* The parts of text between occurrences of a pattern. */
+/* Split the string args[0] at the pattern args[1] and append the pieces to parts. If replacement is
+ * not NULL, it is inserted between them. */
 static bool split_parts(struct machine *m, const struct term *const args[], enum where where,
                         struct vec *parts, const struct term *between)
 {
@@ -390,7 +391,7 @@ BUILTIN(replace_4)
 	return split_parts(m, args, where, &parts, args[2]) ? vec_list(m, &parts) : NULL;
 }
 
-/* Parts between any of the separators; empty ones are left out. */
+/* string:lexemes/2. Split at any of the separator characters, omitting empty parts. */
 BUILTIN(lexemes)
 {
 	struct chars c;
@@ -415,7 +416,8 @@ BUILTIN(lexemes)
 	return vec_list(m, &parts);
 }
 
-/* What is added around a text, which stays as it is: [Pad, Text], [Text | Pad]. */
+/* Pad a string to the given width. The result is a nested list, such as [Pad, Text] or [Text |
+ * Pad], that contains t unchanged. */
 static const struct term *pad(struct machine *m, const struct term *t, const struct term *to,
                               const struct term *side, uint32_t code)
 {
@@ -488,7 +490,7 @@ static size_t skip_digits(const struct chars *c, size_t at)
 	return at;
 }
 
-/* Where the number ends that the text starts with; 0: there is none. */
+/* Return the length of the number at the start of c, or 0 if there is none. */
 static size_t number_end(const struct chars *c, bool real)
 {
 	const size_t start = skip_sign(c, 0);
@@ -515,7 +517,7 @@ static const struct term *no_number(struct machine *m, const char *why)
 	return term_tuple2(m->arena, term_atom(m->arena, "error"), term_atom(m->arena, why));
 }
 
-/* {Number, Rest} or {error, no_integer}: what the text starts with. */
+/* Parse the number at the start of a string. Returns {Number, Rest} or {error, Reason}. */
 static const struct term *leading_number(struct machine *m, const struct term *t, bool real)
 {
 	struct chars c;

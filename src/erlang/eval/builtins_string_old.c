@@ -1,4 +1,4 @@
-/* Module string: its older functions, for lists of characters only. */
+/* The obsolete functions of Erlang's string module, which operate on character lists only. */
 #include <string.h>
 
 #include "erlang/eval/builtins.h"
@@ -193,7 +193,8 @@ BUILTIN(chars)
 	return repeated(m, args[0], args[1]);
 }
 
-/* left, right, centre: cut or padded to n characters. */
+/* Truncate or pad the string args[0] to args[1] characters. align is 'l', 'r' or 'c', for
+ * string:left, string:right or string:centre. */
 static const struct term *fitted(struct machine *m, const struct term *const args[], uint32_t pad,
                                  char side)
 {

@@ -1,10 +1,11 @@
-/* Files of dotted Erlang terms: sys.config. */
+/* Parser for files of dot-terminated Erlang terms, such as sys.config. */
 #include "erlang/eval/eval.h"
 #include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"
 #include "erlang/eval/parser.h"
 
-/* Only what file:consult/1 takes: literals and what is built of them. */
+/* Return true if x consists only of literals, as file:consult/1 requires. Otherwise, store the
+ * offending node in *ret_invalid. */
 /* NOLINTNEXTLINE(misc-no-recursion): a program is no deeper than the parser allows */
 static bool is_constant(const struct ast *x, const struct ast **ret_wrong)
 {
@@ -13,7 +14,7 @@ static bool is_constant(const struct ast *x, const struct ast **ret_wrong)
 		return true;
 	case AST_MAP:
 		if (x->tail != NULL) {
-			*ret_wrong = x; /* an update */
+			*ret_wrong = x; /* a map update is not a literal */
 			return false;
 		}
 		break;

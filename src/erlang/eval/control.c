@@ -1,4 +1,4 @@
-/* What chooses between clauses, and comprehensions. */
+/* Evaluation of guards, case, if, try, catch and comprehensions. */
 #include <assert.h>
 #include <string.h>
 
@@ -14,7 +14,8 @@ static void clear_signal(struct machine *m)
 	m->detail = NULL;
 }
 
-/* One alternative: all of its tests must be true; an exception in it means no. */
+/* Evaluate one guard of a guard sequence. Returns true if all its tests are true; a test that
+ * raises an exception counts as false. */
 static bool tests_hold(struct machine *m, const struct ast *tests, const struct binding *env)
 {
 	for (size_t i = 0; i < tests->n_kids; i++) {
@@ -38,7 +39,8 @@ bool control_guards(struct machine *m, const struct ast_clause *c, const struct 
 	return c->n_guards == 0;
 }
 
-/* The first clause that takes the value; NULL with or without a signal when none does. */
+/* Return the first clause whose pattern and guards accept value, and add its bindings to *env.
+ * Returns NULL if no clause matches or if evaluation sets m->signal. */
 static const struct ast_clause *choose(struct machine *m, const struct ast_clause *clauses,
                                        size_t n, const struct term *value,
                                        const struct binding **env)
@@ -85,7 +87,8 @@ const struct term *control_if(struct machine *m, const struct ast *x, const stru
 	return machine_error_atom(m, "if_clause");
 }
 
-/* Runs the catch clause that takes the exception at hand, which stays if none does. */
+/* Run the first catch clause that matches the pending exception. If none matches, raise the
+ * exception again. */
 static const struct term *handle(struct machine *m, const struct ast *x, const struct binding *env)
 {
 	const char *klass = m->klass;
@@ -130,7 +133,7 @@ static const struct term *try_protected(struct machine *m, const struct ast *x,
 		return m->signal == SIGNAL_RAISE ? handle(m, x, env) : NULL;
 	if (x->n_clauses == 0)
 		return v;
-	/* What the clauses behind "of" raise is not for this try to catch. */
+	/* A try expression does not catch exceptions raised in its own "of" clauses. */
 	c = choose(m, x->clauses, x->n_clauses, v, &inner);
 	if (c != NULL)
 		return machine_body(m, c->body, &inner, false);
@@ -157,7 +160,8 @@ const struct term *control_try(struct machine *m, const struct ast *x, const str
 	return v;
 }
 
-/* {'EXIT',{Reason,Stack}} for an error, {'EXIT',Reason} for an exit, the value for a throw. */
+/* The result is {'EXIT',{Reason,Stack}} for an error, {'EXIT',Reason} for an exit, and the thrown
+ * value for a throw. */
 const struct term *control_catch(struct machine *m, const struct ast *x, const struct binding **env)
 {
 	const struct binding *inner = *env;
@@ -177,11 +181,11 @@ const struct term *control_catch(struct machine *m, const struct ast *x, const s
 	return term_tuple2(m->arena, term_atom(m->arena, "EXIT"), reason);
 }
 
-/* A comprehension while it runs. */
+/* Evaluation state of a list or binary comprehension. */
 struct comprehension {
 	const struct ast *x;
-	struct vec out;          /* of a list */
-	struct bits_writer bits; /* of a binary */
+	struct vec out;          /* result of a list comprehension */
+	struct bits_writer bits; /* result of a binary comprehension */
 };
 
 static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
@@ -206,7 +210,7 @@ static bool yield(struct machine *m, struct comprehension *c, const struct bindi
 	return bits_append(m, &c->bits, v, term_bit_size(v));
 }
 
-/* Could the expression stand in a guard? Calls could when the function may be called there. */
+/* Return true if x is a valid guard expression. A call qualifies only if it is to a guard BIF. */
 static bool is_guard(struct machine *m, const struct ast *x)
 {
 	const struct ast *callee;
@@ -241,7 +245,7 @@ static bool run_filter(struct machine *m, struct comprehension *c, size_t i,
 	const struct term *v =
 	    m->signal == SIGNAL_NONE ? machine_eval(m, filter, &env, false) : NULL;
 
-	/* What could stand in a guard fails like one. */
+	/* If the filter is a guard expression, an exception only skips the element. */
 	if (guard && m->signal == SIGNAL_RAISE) {
 		clear_signal(m);
 		return true;
@@ -307,11 +311,12 @@ static bool run_bits(struct machine *m, struct comprehension *c, size_t i,
 		if (result == MATCH_YES && !run_qualifier(m, c, i + 1, inner))
 			return false;
 		if (at == before)
-			return true; /* the rest is too short, or the pattern takes nothing */
+			return true; /* too few bits remain, or the pattern consumes none */
 	}
 }
 
-/* Recursion is bounded by the qualifiers of the text. */
+/* Evaluate qualifier i and those after it. The recursion depth is bounded by the number of
+ * qualifiers. */
 static bool run_qualifier(struct machine *m, struct comprehension *c, size_t i,
                           const struct binding *env)
 {

@@ -6,11 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* io_lib starts from 20 digits behind the point, so that is where its rounding starts, too. */
+/* io_lib rounds from a representation with 20 digits after the decimal point. Use the same
+ * precision to get identical results. */
 enum { DIGITS = 21 };
 
 struct decimal {
-	char digits[DIGITS + 1]; /* d.ddd... without the point */
+	char digits[DIGITS + 1]; /* significand d.ddd..., without the decimal point */
 	int exponent;
 	bool negative;
 };
@@ -27,7 +28,7 @@ static void decimal_of(double v, struct decimal *ret)
 	ret->negative = v < 0;
 }
 
-/* Keep so many digits, rounding half up; those dropped become 0. */
+/* Round d half up to `keep` significant digits, and set the remaining digits to 0. */
 static void round_to(struct decimal *d, int keep)
 {
 	bool up;
@@ -86,8 +87,8 @@ void decimal_scientific(struct buf *b, double v, int digits)
 
 void decimal_plain(struct buf *b, double v, int decimals)
 {
-	const double exact_below = 9007199254740992.0; /* 2^53: larger ones have no fraction */
-	const int scaled_max = 15;                     /* 10^15 times a fraction still is exact */
+	const double exact_below = 9007199254740992.0; /* 2^53; larger doubles are integers */
+	const int scaled_max = 15;                     /* scaling by up to 10^15 is exact */
 	double scale = 1;
 	double whole;
 	double fraction;

@@ -1,4 +1,4 @@
-/* Floats as decimal text with a given number of digits, rounded as Erlang rounds them. */
+/* Decimal formatting of floats with a given precision and Erlang-compatible rounding. */
 #ifndef ERLANG_EVAL_DECIMAL_H
 #define ERLANG_EVAL_DECIMAL_H
 
@@ -6,13 +6,15 @@
 
 #include "base/buf.h"
 
-/* float_to_list(V, [{decimals, N}]). */
+/* Append v to b, formatted like Erlang's float_to_list(V, [{decimals, N}]). */
 void decimal_plain(struct buf *b, double v, int decimals);
 
-/* io_lib's ~.Nf: N digits behind the point. */
+/* Append v to b with the given number of digits after the decimal point, like ~.Nf in
+ * io_lib:format/2. */
 void decimal_fixed(struct buf *b, double v, int decimals);
 
-/* io_lib's ~.Ne: N digits in all. */
+/* Append v to b in scientific notation with the given number of significant digits (at least 2),
+ * like ~.Ne in io_lib:format/2. */
 void decimal_scientific(struct buf *b, double v, int digits);
 
 #endif

@@ -1,11 +1,11 @@
-/* What an operator sees: the value, or the error in the words of Erlang's shell. */
+/* Formatting of evaluation results. Error messages match those of the Erlang shell. */
 #include <string.h>
 
 #include "erlang/eval/eval.h"
 
 enum { SCREEN_WIDTH = 80 };
 
-/* Reasons that are one atom. */
+/* Messages for error reasons that are a single atom. */
 static const struct {
 	const char *reason;
 	const char *text;
@@ -22,7 +22,7 @@ static const struct {
     {"sending_is_not_supported", "sending messages is not supported here"},
 };
 
-/* Reasons that are a tag and the culprit. */
+/* Message prefixes for error reasons of the form {Tag, Value}. */
 static const struct {
 	const char *tag;
 	const char *text;

@@ -16,15 +16,15 @@ const struct eval_limits eval_limits_default = {
 };
 
 struct eval {
-	struct arena program;     /* the parsed text */
-	const struct ast *body;   /* NULL: it did not parse */
-	struct parse_fault fault; /* why */
+	struct arena program;     /* holds the syntax tree */
+	const struct ast *body;   /* NULL if parsing failed */
+	struct parse_fault fault; /* set if parsing failed */
 	enum status parsed;
 	struct eval_host host;
 	struct eval_limits limits;
-	struct host_calls calls; /* answers so far, kept between runs */
-	struct arena values;     /* of the last run */
-	struct buf output;       /* of the last run */
+	struct host_calls calls; /* host call results, cached between runs */
+	struct arena values;     /* terms created by the last run */
+	struct buf output;       /* output of the last run */
 };
 
 enum status eval_new(const char *text, size_t len, const struct eval_host *host,
@@ -89,7 +89,7 @@ static void finish(struct machine *m, const struct term *value, struct eval_resu
 	}
 }
 
-/* The reason of a limit needs memory when there may be none left: it has its own. */
+/* Create the system_limit atom. The run's arena may be exhausted, so it is reset first. */
 static const struct term *limit_reason(struct eval *e)
 {
 	arena_close(&e->values);

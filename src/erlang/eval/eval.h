@@ -1,10 +1,12 @@
-/* Erlang expressions, evaluated for operators: `erlmcp eval`, bin/erl -eval.
+/* Erlang expression evaluator, used by `erlmcp eval` and bin/erl -eval.
  *
- * Pure: text and bindings in, value or exception out. Calls to functions that touch the world
- * go through the host. A host function that cannot answer yet returns ST_AGAIN: the evaluation
- * stops, and the caller runs it again when the answer is there. The results of earlier host
- * calls are remembered by their order, so each takes effect once (evaluation is deterministic:
- * replay reaches the same calls). Depth, steps, memory and host calls are bounded. */
+ * The evaluator performs no I/O. Functions with side effects are delegated to the host, the code
+ * that embeds it. If a host function cannot complete immediately, it returns HOST_PENDING: the run
+ * stops, and the caller restarts it once the result is available. Evaluation is deterministic, so
+ * the new run makes the same host calls in the same order. Their results are cached by sequence
+ * number, so each call takes effect only once.
+ *
+ * Depth, steps, memory and the number of host calls are bounded. */
 #ifndef ERLANG_EVAL_EVAL_H
 #define ERLANG_EVAL_EVAL_H
 
@@ -18,73 +20,86 @@
 #include "erlang/term/term.h"
 
 enum eval_outcome {
-	EVAL_VALUE,     /* done: value */
-	EVAL_EXCEPTION, /* raised: klass ("error", "exit", "throw"), reason; or a limit was hit */
-	EVAL_SYNTAX,    /* the text is not Erlang: line, column, message */
-	EVAL_WAIT,      /* a host call is pending: run again after eval_answer() */
+	EVAL_VALUE,     /* evaluation produced a value */
+	EVAL_EXCEPTION, /* an exception was raised or a limit was exceeded */
+	EVAL_SYNTAX,    /* the source text could not be parsed */
+	EVAL_WAIT,      /* a host call is pending; run again after eval_complete_call() */
 };
 
-/* How the host answers a call to module:function/arity. */
+/* Result of eval_host.call, which executes an Erlang function on behalf of the evaluator. */
 enum host_answer {
-	HOST_VALUE,     /* *ret is the value */
-	HOST_RAISE,     /* *ret is the reason of an error exception */
+	HOST_VALUE,     /* *ret is the return value */
+	HOST_RAISE,     /* *ret is the reason of an exception of class error */
 	HOST_UNDEFINED, /* no such function: the evaluator raises undef */
-	HOST_WAIT,      /* started; eval_answer(call) follows */
+	HOST_WAIT,      /* the host will call eval_complete_call() later */
 };
 
+/* Interface through which the evaluator calls functions that it does not implement itself. */
 struct eval_host {
 	void *arg;
-	/* Args live until eval_free(). call numbers the host calls of this evaluation from 0. */
+	/* Execute module:function(args). `call` is the zero-based sequence number of the host call
+	 * within this evaluation. args stay valid until eval_free(). */
 	enum host_answer (*call)(void *arg, uint32_t call, const char *module, const char *function,
 	                         const struct term *const args[], size_t n_args,
 	                         struct arena *arena, const struct term **ret);
-	/* self() as seen by expressions; NULL: <0.0.0>-like local pid. */
+	/* The pid that self() returns, or NULL for a placeholder local pid like <0.0.0>. */
 	const struct term *self;
 };
 
+/* Resource limits of one evaluation. Exceeding one ends it with a system_limit error. */
 struct eval_limits {
-	uint64_t steps; /* reductions in one run */
-	size_t memory;  /* bytes of terms */
-	unsigned depth; /* nesting of expressions and calls */
-	uint32_t calls; /* host calls */
+	uint64_t steps; /* maximum reductions per run */
+	size_t memory;  /* maximum bytes allocated for terms */
+	unsigned depth; /* maximum nesting of expressions and calls */
+	uint32_t calls; /* maximum number of host calls */
 };
 
-/* What an operator's command gets: generous, but a node never hangs or bloats. */
+/* Default limits for operator commands. They are generous, but prevent an expression from hanging
+ * the node or exhausting its memory. */
 extern const struct eval_limits eval_limits_default;
 
 struct eval;
 
-/* Copies text. */
+/* Parse Erlang source text and create an evaluation, to be released with eval_free(). The arguments
+ * are copied. host may be NULL, and a NULL limits selects eval_limits_default. Returns ST_OK or
+ * ST_NOMEM; syntax errors are reported by eval_run(). */
 CHECKED enum status eval_new(const char *text, size_t len, const struct eval_host *host,
                              const struct eval_limits *limits, struct eval **ret);
+
+/* Free an evaluation and all terms it produced. e may be NULL. */
 void eval_free(struct eval *e);
 
+/* Result of eval_run(). Its pointers are valid until the next run or eval_free(). */
 struct eval_result {
 	enum eval_outcome outcome;
-	const struct term *value;  /* VALUE; lives until eval_free() or the next run */
-	const char *klass;         /* EXCEPTION */
-	const struct term *reason; /* EXCEPTION */
-	unsigned line;             /* SYNTAX, and a variable that is unbound; 1-based; else 0 */
-	unsigned column;           /* the same */
-	const char *message;       /* SYNTAX: what is wrong, one line. EXCEPTION: which function is
-	                            * undefined, which limit was hit, or what was wrong with an
-	                            * argument; else NULL */
-	const char *output;        /* what io:format and friends wrote, NUL-terminated */
+	const struct term *value;  /* set for EVAL_VALUE */
+	const char *klass;         /* EVAL_EXCEPTION: "error", "exit" or "throw" */
+	const struct term *reason; /* set for EVAL_EXCEPTION */
+	unsigned line;             /* 1-based line of a syntax error or unbound variable, else 0 */
+	unsigned column;           /* 1-based column in that line */
+	/* one-line description of the syntax error, undefined function, exceeded limit or bad
+	 * argument; otherwise NULL */
+	const char *message;
+	const char *output;        /* NUL-terminated output of io:format etc. */
 	size_t output_len;
 };
 
-/* Run, or run again after EVAL_WAIT. */
+/* Evaluate the program from the beginning and store the result in *ret. After EVAL_PENDING, call
+ * eval_complete_call() and run again; completed host calls are not repeated. */
 void eval_run(struct eval *e, struct eval_result *ret);
 
-/* The answer of pending host call number `call`: value copied. ok = false: an error exception
- * with that reason. */
+/* Supply the result of the pending host call with sequence number `call`. value is copied; it is
+ * the return value if ok is true, and otherwise the reason of an error exception. Returns ST_LIMIT
+ * if there is no memory for the copy. */
 CHECKED enum status eval_answer(struct eval *e, uint32_t call, bool ok, const struct term *value);
 
-/* What a shell prints for a result: the value as ~p, or "** exception error: ..." as Erlang's
- * shell words it. One trailing newline. */
+/* Append a result to b as the Erlang shell prints it, followed by a newline: the value formatted
+ * with ~p, or "** exception error: ...". Appends nothing for EVAL_PENDING. */
 void eval_print(const struct eval_result *r, struct buf *b);
 
-/* Parse a file of dotted Erlang terms (sys.config): a list of terms. */
+/* Parse dot-terminated Erlang terms, like file:consult/1, into a list allocated from a. Used for
+ * sys.config. On failure, returns ST_INVALID or ST_LIMIT and sets *ret_line, *ret_column and
+ * *ret_message. */
 CHECKED enum status eval_consult(struct arena *a, const char *text, size_t len,
                                  const struct term **ret, unsigned *ret_line, unsigned *ret_column,
                                  const char **ret_message);

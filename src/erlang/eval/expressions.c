@@ -36,7 +36,8 @@ static const struct term *variable(struct machine *m, const struct ast *x,
 	return NULL;
 }
 
-/* The kids' values; NULL after a signal. One more slot than kids, so that none is fine. */
+/* Evaluate the children of x, starting at index `from`. Returns their values, or NULL with
+ * m->signal set. A spare slot avoids a zero-size allocation. */
 static const struct term **eval_kids(struct machine *m, const struct ast *x, size_t from,
                                      const struct binding **env)
 {
@@ -78,7 +79,8 @@ static const struct term *make_tuple(struct machine *m, const struct ast *x,
 	return values == NULL ? NULL : term_tuple(m->arena, values, x->n_kids);
 }
 
-/* The pairs of the map that is updated, followed by room for n more; NULL after a signal. */
+/* Copy the keys and then the values of the map base (which may be NULL) into one array, leaving n
+ * free slots after each group. Returns NULL with m->signal set on failure. */
 static const struct term **update_base(struct machine *m, const struct term *base, size_t n,
                                        size_t *ret_size)
 {
@@ -160,7 +162,8 @@ static const struct term *binary(struct machine *m, const struct ast *x, const s
 	return right == NULL ? NULL : operator_binary(m, x->op, left, right);
 }
 
-/* andalso, orelse: the right side only when the left one does not decide. */
+/* Evaluate andalso or orelse. The right operand is skipped if the left one determines the
+ * result. */
 static const struct term *short_circuit(struct machine *m, const struct ast *x,
                                         const struct binding **env, bool tail)
 {
@@ -191,7 +194,7 @@ static const struct term *match(struct machine *m, const struct ast *x, const st
 static const struct term *make_fun(struct machine *m, const struct ast *x,
                                    const struct binding *env)
 {
-	/* As a shell of OTP 25 names the funs that it interprets. */
+	/* Use the identifiers that the OTP 25 shell gives to interpreted funs. */
 	enum { INDEX_OF_ARITY_0 = 43, UNIQ = 3316493 };
 	const size_t arity = x->clauses[0].n_patterns;
 	struct closure *closure = arena_alloc(m->arena, sizeof *closure);
@@ -208,7 +211,8 @@ static const struct term *make_fun(struct machine *m, const struct ast *x,
 	return term_fun(m->arena, &fun);
 }
 
-/* fun name/1 means the function of module erlang: there are no others without a module. */
+/* Evaluate fun M:F/A or fun F/A. There are no local functions, so the second form refers to module
+ * erlang. */
 static const struct term *fun_reference(struct machine *m, const struct ast *x,
                                         const struct binding **env)
 {

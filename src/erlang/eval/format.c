@@ -10,16 +10,16 @@
 #include "erlang/eval/limits.h"
 #include "erlang/term/integer.h"
 
-/* ~F.P.PadModC while it is carried out. */
+/* Formatter state, including the fields of the current control sequence, ~F.P.PadModC. */
 struct control {
 	struct chars *out;
-	const struct term *args; /* those that are left */
-	int64_t width;           /* F: -1 none */
-	int64_t precision;       /* P: -1 none */
+	const struct term *args; /* remaining arguments */
+	int64_t width;           /* field width F, or -1 if omitted */
+	int64_t precision;       /* precision P, or -1 if omitted */
 	uint32_t pad;
 	bool left;       /* F was negative */
-	bool unicode;    /* t */
-	bool no_strings; /* l */
+	bool unicode;    /* the t modifier */
+	bool no_strings; /* the l modifier */
 };
 
 struct source {
@@ -59,7 +59,8 @@ static bool repeat(struct machine *m, struct chars *out, uint32_t code, int64_t 
 	return machine_charge(m, 1);
 }
 
-/* The text in its field; what does not fit is stars, or cut off when cut. */
+/* Write n characters, padded to the field width. Text that is too long is truncated if `clip` is
+ * set, and otherwise replaced with asterisks. */
 static bool field(struct machine *m, struct control *c, const uint32_t *at, size_t n, bool cut)
 {
 	const int64_t width = c->width;
@@ -85,7 +86,7 @@ static bool field(struct machine *m, struct control *c, const uint32_t *at, size
 	return !c->left || repeat(m, c->out, c->pad, width - (int64_t)n);
 }
 
-/* Text made by the printers, into its field. */
+/* Decode UTF-8 text and write it with write_field(). */
 static bool field_utf8(struct machine *m, struct control *c, const struct buf *text, bool cut)
 {
 	struct chars chars = {0};
@@ -106,7 +107,7 @@ static bool field_utf8(struct machine *m, struct control *c, const struct buf *t
 	return field(m, c, chars.at, chars.n, cut);
 }
 
-/* How many characters the last line has so far: ~p breaks lines by it. */
+/* Return the 1-based output column, which ~p needs for line wrapping. */
 static unsigned column(const struct chars *out)
 {
 	size_t at = out->n;
@@ -146,7 +147,7 @@ static bool print_deep(struct machine *m, struct control *c, bool pretty)
 	const struct term *depth;
 	int64_t n;
 
-	/* The depth is the argument behind the term. */
+	/* The depth argument follows the term. */
 	if (next_arg(m, c) == NULL)
 		return false;
 	depth = next_arg(m, c);
@@ -188,7 +189,7 @@ static bool print_string(struct machine *m, struct control *c)
 	}
 	if (c->precision >= 0 && c->precision < (int64_t)chars.n)
 		chars.n = (size_t)c->precision;
-	/* A precision alone is a field, too. */
+	/* Without a field width, the precision also serves as the width. */
 	if (c->width < 0 && c->precision > (int64_t)chars.n)
 		c->width = c->precision;
 	return field(m, c, chars.at, chars.n, true);
@@ -211,7 +212,8 @@ static bool print_char(struct machine *m, struct control *c)
 	return repeat(m, &chars, code, n) && field(m, c, chars.at, chars.n, true);
 }
 
-/* ~b, ~B: plain; ~+, ~#: with the base in front; ~x, ~X: with a prefix of the caller's. */
+/* Format an integer: without a prefix for ~b and ~B, with a base prefix for ~+ and ~#, and with a
+ * prefix taken from the next argument for ~x and ~X. */
 static bool print_integer(struct machine *m, struct control *c, uint32_t code)
 {
 	const struct term *t = next_arg(m, c);
@@ -254,7 +256,8 @@ static bool print_integer(struct machine *m, struct control *c, uint32_t code)
 	return ok;
 }
 
-/* ~g: plain where that is short, else scientific. */
+/* Format a float for ~g: in fixed notation if 0.1 <= |v| < 10000 and the precision suffices,
+ * otherwise in scientific notation. */
 static void general(struct buf *text, double v, int precision)
 {
 	const double size = fabs(v);
@@ -331,7 +334,8 @@ static bool carry_out(struct machine *m, struct control *c, uint32_t code)
 	}
 }
 
-/* A number, or * for the next argument; *ret stays when there is none. */
+/* Parse a width or precision: a decimal number, or * to use the next argument. Leaves *ret
+ * unchanged if neither is present. */
 static bool read_number(struct machine *m, struct source *s, struct control *c, int64_t *ret)
 {
 	int64_t v = 0;

@@ -15,7 +15,7 @@ static const char *const words[] = {
     "or",    "orelse", "receive", "rem",  "try",   "when", "xor",
 };
 
-/* Longest first where one begins another. */
+/* Operators and delimiters. Each precedes its own prefixes, so that the longest match wins. */
 static const char *const puncts[] = {
     "=:=", "=/=", "...", "->", "<-", "<=", "=<", "==", "/=", ">=", "=>", ":=", "||",
     "<<",  ">>",  "++",  "--", "::", "..", "(",  ")",  "{",  "}",  "[",  "]",  ",",
@@ -38,7 +38,7 @@ static int peek(const struct lexer *lx, size_t ahead)
 	return (size_t)(lx->end - lx->at) > ahead ? (unsigned char)lx->at[ahead] : -1;
 }
 
-/* Move over the next character; returns its code point, -1 when it is no UTF-8 or the end. */
+/* Consume one character and return its code point, or -1 for invalid UTF-8 or the end of input. */
 static int64_t take(struct lexer *lx)
 {
 	uint32_t code;
@@ -64,9 +64,9 @@ static void skip_space(struct lexer *lx)
 			while (peek(lx, 0) != -1 && peek(lx, 0) != '\n' && take(lx) >= 0)
 				continue;
 			if (peek(lx, 0) != -1 && peek(lx, 0) != '\n')
-				return; /* no UTF-8: the next token reports it */
+				return; /* invalid UTF-8; reported by lexer_next() */
 		} else if ((c >= 0 && c <= ' ') || (c == 0xc2 && peek(lx, 1) == 0xa0)) {
-			(void)take(lx); /* or a no-break space, from a copied web page */
+			(void)take(lx); /* includes no-break spaces pasted from web pages */
 		} else {
 			return;
 		}
@@ -86,7 +86,8 @@ static bool is_digit(int c, unsigned base)
 	return value < (int)base;
 }
 
-/* Digits with single underscores between them, appended to text without those. */
+/* Consume digits in the given base and append them to text, skipping single underscores between
+ * them. */
 static void take_digits(struct lexer *lx, unsigned base, struct buf *text)
 {
 	while (is_digit(peek(lx, 0), base) ||
@@ -131,7 +132,7 @@ static enum status float_token(struct lexer *lx, struct buf *text, struct token 
 {
 	double v;
 
-	buf_u8(text, (uint8_t)take(lx)); /* the point */
+	buf_u8(text, (uint8_t)take(lx)); /* decimal point */
 	take_digits(lx, 10, text);
 	if (peek(lx, 0) == 'e' || peek(lx, 0) == 'E') {
 		const bool sign = peek(lx, 1) == '-' || peek(lx, 1) == '+';
@@ -189,7 +190,7 @@ static int64_t hex_escape(struct lexer *lx)
 	return utf8_is_code_point(v) ? v : -1;
 }
 
-/* What follows a backslash; -1 when that is nothing Erlang knows. */
+/* Consume the escape sequence after a backslash. Returns its code point, or -1 if it is invalid. */
 static int64_t escape(struct lexer *lx)
 {
 	static const char names[] = "n\nt\tr\rb\bf\fv\ve\033s d\177";
@@ -215,7 +216,7 @@ static int64_t escape(struct lexer *lx)
 	return c;
 }
 
-/* Characters up to the closing quote, as UTF-8. */
+/* Consume a quoted string or atom and append its unescaped contents to text as UTF-8. */
 static enum status quoted(struct lexer *lx, int quote, struct buf *text)
 {
 	(void)take(lx);
@@ -261,7 +262,7 @@ static enum status string_from(struct lexer *lx, const struct buf *text, struct 
 	const struct term *list = term_nil(lx->arena);
 	size_t at = text->len;
 
-	/* From the end, so that the list is built in one go. */
+	/* Iterate backward to build the list in one pass. */
 	while (at > 0 && list != NULL) {
 		size_t start = at - 1;
 		uint32_t code = 0;
@@ -309,7 +310,7 @@ static enum status char_token(struct lexer *lx, struct token *ret)
 	return ret->value == NULL ? ST_LIMIT : ST_OK;
 }
 
-/* Letters as Erlang counts them: Latin-1. */
+/* Erlang identifiers may contain any Latin-1 letter. */
 static bool is_lower(uint32_t c)
 {
 	return (c >= 'a' && c <= 'z') || (c >= 0xdf && c <= 0xff && c != 0xf7);
@@ -370,7 +371,7 @@ static enum status punct_token(struct lexer *lx, struct token *ret)
 
 static bool is_full_stop(const struct lexer *lx)
 {
-	int next = peek(lx, 1); /* -1 at the end */
+	int next = peek(lx, 1); /* -1 at the end of input */
 
 	return peek(lx, 0) == '.' && (next <= ' ' || next == '%');
 }

@@ -1,12 +1,13 @@
-/* Erlang text into tokens. Positions are 1-based; columns count characters. */
+/* Lexer for Erlang source text. Lines and columns are 1-based; columns count characters, not
+ * bytes. */
 #ifndef ERLANG_EVAL_LEXER_H
 #define ERLANG_EVAL_LEXER_H
 
 #include "erlang/term/term.h"
 
 enum token_kind {
-	TOKEN_END, /* of the text */
-	TOKEN_DOT, /* a full stop: followed by white space, a comment, or the end */
+	TOKEN_END, /* end of input */
+	TOKEN_DOT, /* a period followed by whitespace, a comment or the end of input */
 	TOKEN_ATOM,
 	TOKEN_VAR,
 	TOKEN_INTEGER,
@@ -14,29 +15,34 @@ enum token_kind {
 	TOKEN_CHAR,
 	TOKEN_STRING,
 	TOKEN_WORD,  /* a reserved word */
-	TOKEN_PUNCT, /* anything else: "->", "<<", ... */
+	TOKEN_PUNCT, /* an operator or delimiter, such as "->" or "<<" */
 };
 
+/* An Erlang token and its position in the source text. */
 struct token {
 	enum token_kind kind;
 	unsigned line;
 	unsigned column;
-	const char *text;         /* atom, variable, word, punctuation: NUL-terminated */
-	const struct term *value; /* atom, integer, float, char, string: its term */
+	const char *text;         /* text of an atom, variable, keyword or punctuation token */
+	const struct term *value; /* value of an atom, number, character or string */
 };
 
+/* State of the Erlang lexer. It may be copied for lookahead. */
 struct lexer {
-	struct arena *arena; /* tokens' text and values */
+	struct arena *arena; /* holds token text and values */
 	const char *at;      /* next unread byte */
 	const char *end;
 	unsigned line;
 	unsigned column;
-	const char *message; /* after ST_INVALID: what is wrong; static or in the arena */
+	const char *message; /* error message after ST_INVALID; static or in the arena */
 };
 
+/* Initialize a lexer for len bytes of UTF-8 text, which must outlive it. Token data is allocated
+ * from a. */
 void lexer_init(struct lexer *lx, struct arena *a, const char *text, size_t len);
 
-/* ST_INVALID: lx->message, and *ret has the position. ST_LIMIT: the arena is exhausted. */
+/* Read the next token into *ret. Returns ST_INVALID for a lexical error, with the description in
+ * lx->message and the position in *ret, or ST_LIMIT if the arena is exhausted. */
 CHECKED enum status lexer_next(struct lexer *lx, struct token *ret);
 
 #endif

@@ -1,28 +1,33 @@
-/* Bounds of the evaluator that are not in struct eval_limits: those of its text and tables. */
+/* Fixed limits of the Erlang evaluator, and the defaults for struct eval_limits. */
 #ifndef ERLANG_EVAL_LIMITS_H
 #define ERLANG_EVAL_LIMITS_H
 
 enum {
-	/* One program: an operator types it, or a script passes it as one argument. */
+	/* Maximum source size in bytes. A program is typed by an operator or passed as one
+	 * command-line argument. */
 	EVAL_TEXT_MAX = 1024 * 1024,
-	/* Bytes of the parsed program: a node takes some 30 times its text. */
+	/* Maximum size of the syntax tree in bytes. A node needs about 30 times the size of its
+	 * source text. */
 	EVAL_AST_MAX = 64 * 1024 * 1024,
-	/* Nesting of brackets in the text: each level costs a few C frames while parsing. */
+	/* Maximum nesting depth in the source. Each level uses a few C stack frames in the
+	 * parser. */
 	EVAL_NESTING_MAX = 300,
-	/* Different variables of one program: looking one up is a walk. */
+	/* Maximum number of distinct variables in a program. Lookup is a linear search. */
 	EVAL_NAMES_MAX = 256,
-	/* What io:format and friends may write in one run: an operator reads it. */
+	/* Maximum bytes that io:format and related functions may write in one run. The output is
+	 * meant for a human reader. */
 	EVAL_OUTPUT_MAX = 1024 * 1024,
-	/* A field of io:format, a pad of string:pad: wider is a mistake. */
+	/* Maximum field width for io:format and string:pad. A larger one is assumed to be a
+	 * mistake. */
 	EVAL_FIELD_MAX = 100000,
-	/* Bits of one binary: 16 MiB. */
+	/* Maximum size of one binary in bits (16 MiB). */
 	EVAL_BITS_MAX = 128 * 1024 * 1024,
-	/* Bytes that answers of the host may take in one evaluation. */
+	/* Maximum bytes of cached host call results in one evaluation. */
 	EVAL_ANSWERS_MAX = 64 * 1024 * 1024,
-	/* The default limits. Steps and memory: either is used up in well under a tenth of a second
-	 * on a slow core, and so long the node's loop stands still at worst. Depth: some 400 bytes
-	 * of C stack each in a release build, 800 with sanitizers, of the 8 MiB of a main thread.
-	 */
+	/* Default limits. The step and memory budgets each run out in well under 100 ms on a slow
+	 * core, which bounds how long an evaluation stalls the event loop. Each level of depth uses
+	 * about 400 bytes of the main thread's 8 MiB stack in a release build, and 800 with
+	 * sanitizers. */
 	EVAL_STEPS = 2 * 1000 * 1000,
 	EVAL_MEMORY = 32 * 1024 * 1024,
 	EVAL_DEPTH = 5000,

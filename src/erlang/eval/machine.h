@@ -1,65 +1,70 @@
-/* The evaluator at work: what its files share.
+/* Internal state and functions of the Erlang interpreter.
  *
- * Every function that can raise returns NULL (or false) with m->signal set; a NULL term without
- * a signal means that the arena is exhausted, which machine_eval() turns into a limit. Limits and
- * waiting for the host cannot be caught by the program. */
+ * A function that raises an exception returns NULL (or false) with m->signal set. A NULL term
+ * without a signal means that the arena is exhausted, which machine_eval() converts to
+ * SIGNAL_LIMIT. The Erlang program cannot catch SIGNAL_LIMIT or SIGNAL_WAIT. */
 #ifndef ERLANG_EVAL_MACHINE_H
 #define ERLANG_EVAL_MACHINE_H
 
 #include "erlang/eval/ast.h"
 #include "erlang/eval/eval.h"
 
+/* The reason why the interpreter is unwinding. Unrelated to POSIX signals. */
 enum signal {
 	SIGNAL_NONE,
-	SIGNAL_RAISE, /* klass, reason */
-	SIGNAL_LIMIT, /* detail */
+	SIGNAL_RAISE, /* an exception was raised; see machine.klass and machine.reason */
+	SIGNAL_LIMIT, /* a resource limit was exceeded; see machine.detail */
 	SIGNAL_WAIT,  /* a host call is pending */
 };
 
-/* Bindings are a list that only grows at its front, so a fun keeps those of its making. */
+/* A variable binding. An environment is an immutable list that grows only at its head, so a closure
+ * captures it by keeping a pointer. */
 struct binding {
 	const struct binding *next;
-	const char *name; /* interned */
+	const char *name; /* interned, so compared by address */
 	const struct term *value;
 };
 
-/* One call of the host, remembered between runs. */
+/* State and result of one call to eval_host.call, cached so that a restarted run does not repeat
+ * it. */
 struct host_call {
 	enum { CALL_PENDING, CALL_VALUE, CALL_RAISE, CALL_UNDEFINED } state;
 	const struct term *value;
 };
 
+/* All host calls of an evaluation, indexed by sequence number. */
 struct host_calls {
-	struct arena arena; /* arguments and answers: lives as long as the evaluation */
+	struct arena arena; /* holds arguments and results until eval_free() */
 	struct host_call *at;
 	uint32_t n;
 };
 
+/* Interpreter state for one run of an Erlang program. */
 struct machine {
-	struct arena *arena; /* of this run */
+	struct arena *arena; /* holds the terms created by this run */
 	const struct eval_limits *limits;
 	const struct eval_host *host;
 	struct host_calls *calls;
 	struct buf *output;
-	uint32_t next_call; /* number of the next host call of this run */
-	uint32_t next_fun;  /* funs made so far: makes them differ */
+	uint32_t next_call; /* sequence number of the next host call */
+	uint32_t next_fun;  /* unused */
 	uint64_t steps;
 	unsigned depth;
 
 	enum signal signal;
 	const char *klass;
 	const struct term *reason;
-	const char *detail; /* of limits and undefined functions: which */
-	unsigned line;      /* of an unbound variable */
+	const char *detail; /* error detail, e.g. the exceeded limit or undefined function */
+	unsigned line;      /* source position of an unbound variable */
 	unsigned column;
 
-	/* A call in tail position, to be made by the caller's loop. */
+	/* A pending tail call, which the caller's trampoline loop executes. */
 	const struct term *tail_fun;
 	const struct term *const *tail_args;
 	size_t tail_n;
 };
 
-/* What a fun of ours is made of. */
+/* An interpreted fun: its syntax tree and the environment it captured. */
 struct closure {
 	const struct ast *fun;
 	const struct binding *env;
@@ -67,88 +72,152 @@ struct closure {
 
 typedef const struct term *builtin_fn(struct machine *m, const struct term *const args[]);
 
+/* Table entry for an Erlang function that is implemented in C. */
 struct builtin {
 	const char *name;
 	unsigned arity;
 	builtin_fn *fn;
 };
 
-/* A growing array of terms in the arena of the run. */
+/* A growable array of terms, allocated from the interpreter's arena. */
 struct vec {
 	const struct term **at;
 	size_t n;
 	size_t cap;
 };
 
+/* Result of pattern matching. MATCH_ERROR means that evaluation failed and machine.signal is
+ * set. */
 enum match { MATCH_NO, MATCH_YES, MATCH_FAILED };
 
-/* machine.c */
+/* Raise an Erlang exception of class klass ("error", "exit" or "throw"), unless m->signal is
+ * already set. A NULL reason is treated as memory exhaustion. Always returns NULL. */
 const struct term *machine_raise(struct machine *m, const char *klass, const struct term *reason);
+
+/* Raise the Erlang exception error:Reason. Always returns NULL. */
 const struct term *machine_error(struct machine *m, const struct term *reason);
+
+/* Raise an Erlang error whose reason is the given atom. Always returns NULL. */
 const struct term *machine_error_atom(struct machine *m, const char *reason);
+
+/* Raise an Erlang error with the reason {Tag, X}. Always returns NULL. */
 const struct term *machine_error_with(struct machine *m, const char *tag, const struct term *x);
+
+/* Abort the run with an uncatchable system_limit error. detail describes the exceeded limit; NULL
+ * means memory. Always returns NULL. */
 const struct term *machine_limit(struct machine *m, const char *detail);
-/* Count work; false when there was too much. */
+/* Charge steps against the run's step budget. Returns false and sets SIGNAL_LIMIT if the budget
+ * would be exceeded. */
 bool machine_charge(struct machine *m, uint64_t steps);
+
+/* Enter a level of recursion and charge one step. Returns false and sets SIGNAL_LIMIT if the depth
+ * or step limit is exceeded; otherwise the caller must call machine_leave(). */
 bool machine_enter(struct machine *m);
+
+/* Leave the level of recursion entered by machine_enter(). */
 void machine_leave(struct machine *m);
+
+/* Append t to v. Returns false, without setting m->signal, if t is NULL or the arena is
+ * exhausted. */
 bool vec_push(struct machine *m, struct vec *v, const struct term *t);
-/* The elements of a proper list; false (and no signal) when t is none, or NULL arena. */
+/* Copy the elements of the list t into *ret. Returns false if t is not a proper list or a limit is
+ * exceeded; only the latter sets m->signal. */
 bool vec_of_list(struct machine *m, const struct term *t, struct vec *ret);
+
+/* Build an Erlang list from the elements of v. Returns NULL if the arena is exhausted. */
 const struct term *vec_list(struct machine *m, const struct vec *v);
 
-/* expressions.c */
+/* Evaluate the expression x and add any new bindings to *env. tail is true if x is in tail
+ * position. Returns the value, or NULL with m->signal set. */
 const struct term *machine_eval(struct machine *m, const struct ast *x, const struct binding **env,
                                 bool tail);
+
+/* Evaluate the expressions of an AST_BLOCK in order. Returns the last value, or NULL with m->signal
+ * set. */
 const struct term *machine_body(struct machine *m, const struct ast *block,
                                 const struct binding **env, bool tail);
+
+/* Prepend a binding of the interned variable name to *env. Returns false and sets SIGNAL_LIMIT if
+ * the arena is exhausted. */
 bool machine_bind(struct machine *m, const char *name, const struct term *value,
                   const struct binding **env);
 
-/* control.c */
+/* Evaluate a case expression. Returns NULL on failure, and raises case_clause if no clause
+ * matches. */
 const struct term *control_case(struct machine *m, const struct ast *x, const struct binding **env,
                                 bool tail);
+
+/* Evaluate an if expression. Returns NULL on failure, and raises if_clause if no guard is true. */
 const struct term *control_if(struct machine *m, const struct ast *x, const struct binding **env,
                               bool tail);
+
+/* Evaluate a try expression, including its of, catch and after sections. Returns NULL on
+ * failure. */
 const struct term *control_try(struct machine *m, const struct ast *x, const struct binding **env);
+
+/* Evaluate `catch Expr`, which converts an exception to a value. Returns NULL if a limit is
+ * exceeded or a host call is pending. */
 const struct term *control_catch(struct machine *m, const struct ast *x,
                                  const struct binding **env);
+
+/* Evaluate a list or binary comprehension. Returns NULL on failure. */
 const struct term *control_comprehension(struct machine *m, const struct ast *x,
                                          const struct binding *env);
-/* Do the guards hold? None do when a signal other than an exception was raised. */
+/* Return true if clause c has no guards or one of them succeeds. An exception only fails the guard
+ * that raised it; any other signal stays set and makes the result false. */
 bool control_guards(struct machine *m, const struct ast_clause *c, const struct binding *env);
 
-/* match.c. Variables bound behind barrier are as good as unbound: heads of funs shadow. */
+/* Match value against pattern and add new bindings to *env. The bindings from barrier to the end of
+ * the list are treated as unbound, so that a fun head can shadow outer variables. barrier may be
+ * NULL. */
 enum match match_pattern(struct machine *m, const struct ast *pattern, const struct term *value,
                          const struct binding **env, const struct binding *barrier);
 
-/* bits.c, bits_match.c */
+/* Evaluate the bit syntax expression x (<<...>>). Returns the bitstring, or NULL on failure. */
 const struct term *bits_construct(struct machine *m, const struct ast *x,
                                   const struct binding **env);
+
+/* Match value against a bit syntax pattern and add new bindings to *env. See match_pattern() for
+ * barrier. */
 enum match bits_match(struct machine *m, const struct ast *pattern, const struct term *value,
                       const struct binding **env, const struct binding *barrier);
-/* One round of a <= generator: matches at bit offset *at, moves it. */
+/* Run one iteration of a bitstring generator (<=): match pattern at bit offset *at of value, and
+ * advance *at. A mismatch also advances it if the pattern has a fixed size that fits. */
 enum match bits_match_at(struct machine *m, const struct ast *pattern, const struct term *value,
                          size_t *at, const struct binding **env, const struct binding *barrier);
 
-/* operators.c */
+/* Apply an Erlang prefix operator to x. Returns NULL on failure; an invalid operand raises badarith
+ * or badarg. */
 const struct term *operator_unary(struct machine *m, enum ast_op op, const struct term *x);
+
+/* Apply an Erlang infix operator to x and y. Returns NULL on failure; an invalid operand raises
+ * badarith or badarg. */
 const struct term *operator_binary(struct machine *m, enum ast_op op, const struct term *x,
                                    const struct term *y);
+
+/* Return x ++ y, or NULL on failure. Raises badarg if x is not a proper list. */
 const struct term *operator_append(struct machine *m, const struct term *x, const struct term *y);
 
-/* apply.c */
+/* Call an Erlang fun with n arguments. Returns its value, or NULL on failure. */
 const struct term *apply_fun(struct machine *m, const struct term *fun,
                              const struct term *const args[], size_t n);
+
+/* Call module:function, a builtin or a host function, with n arguments. Returns its value, or NULL
+ * if it fails or is pending. */
 const struct term *apply_function(struct machine *m, const char *module, const char *function,
                                   const struct term *const args[], size_t n);
+
+/* Evaluate the call expression x. tail is true if x is in tail position. Returns NULL on
+ * failure. */
 const struct term *apply_call(struct machine *m, const struct ast *x, const struct binding **env,
                               bool tail);
+
+/* Return true if t is a fun of the given arity. */
 bool apply_is_fun(const struct term *t, unsigned arity);
 
-/* builtins.c */
+/* Look up the builtin module:function/arity. Returns NULL if there is none. */
 const struct builtin *builtin_find(const char *module, const char *function, size_t arity);
-/* May guards call this function of module erlang? */
+/* Return true if erlang:function/arity may be called in a guard. */
 bool builtin_in_guards(const char *function, size_t arity);
 
 #endif

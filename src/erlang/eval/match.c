@@ -1,4 +1,4 @@
-/* Patterns against values. */
+/* Erlang pattern matching. */
 #include <assert.h>
 #include <string.h>
 
@@ -57,7 +57,8 @@ static enum match match_tuple(struct machine *m, const struct ast *pattern,
 	return result;
 }
 
-/* Keys are expressions over what is bound already; further keys of the value do not matter. */
+/* Match a map pattern. Its keys are expressions over variables that are already bound. Additional
+ * keys in the value are ignored. */
 static enum match match_map(struct machine *m, const struct ast *pattern, const struct term *value,
                             const struct binding **env, const struct binding *barrier)
 {
@@ -78,7 +79,7 @@ static enum match match_map(struct machine *m, const struct ast *pattern, const 
 	return result;
 }
 
-/* "prefix" ++ Rest, with the prefix a literal. */
+/* Match a pattern of the form "prefix" ++ Rest, where the prefix is a literal. */
 static enum match match_prefix(struct machine *m, const struct ast *pattern,
                                const struct term *value, const struct binding **env,
                                const struct binding *barrier)
@@ -96,7 +97,7 @@ static enum match match_prefix(struct machine *m, const struct ast *pattern,
 	return match_pattern(m, pattern->kids[1], value, env, barrier);
 }
 
-/* Pattern = Pattern: both must match. */
+/* Match value against both sides of Pattern1 = Pattern2. */
 static enum match match_both(struct machine *m, const struct ast *pattern, const struct term *value,
                              const struct binding **env, const struct binding *barrier)
 {
@@ -137,7 +138,7 @@ static enum match match_node(struct machine *m, const struct ast *pattern, const
 		(void)machine_error_atom(m, "illegal_pattern");
 		return MATCH_FAILED;
 	}
-	/* Arithmetic of literals. */
+	/* Evaluate a constant arithmetic expression and compare the result. */
 	t = machine_eval(m, pattern, env, false);
 	return t == NULL ? MATCH_FAILED : compare(m, t, value);
 }

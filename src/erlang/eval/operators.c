@@ -115,7 +115,7 @@ const struct term *operator_append(struct machine *m, const struct term *x, cons
 	return term_list_tail(m->arena, v.at, v.n, y);
 }
 
-/* Each element of y takes away its first equal in x. */
+/* Return x -- y: for each element of y, remove its first occurrence in x. */
 static const struct term *subtract(struct machine *m, const struct term *x, const struct term *y)
 {
 	struct vec left;

@@ -1,4 +1,4 @@
-/* Expressions by precedence climbing; operands are in files of their own. */
+/* Precedence-climbing expression parser. Operands are parsed in parser_*.c. */
 #include "erlang/eval/parser.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by p->nesting;
  * arrays of pointers are meant */
 
-/* Erlang's levels: a larger number binds tighter. */
+/* Erlang operator precedence. A higher level binds more tightly. */
 enum level {
 	LEVEL_CATCH,
 	LEVEL_MATCH,
@@ -275,7 +275,7 @@ static const struct ast *climb_from(struct parser *p, enum level level)
 		if (row == NULL || row->level < level)
 			break;
 		left = infix(p, row, left);
-		/* a < b < c is not Erlang. */
+		/* Comparisons are non-associative: a < b < c is a syntax error. */
 		if (row->side == NEITHER && left != NULL) {
 			const struct operator_row *next =
 			    find_operator(p, operators, sizeof operators / sizeof *operators);

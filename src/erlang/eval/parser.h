@@ -1,20 +1,23 @@
-/* Erlang text into a program: several expressions, separated by commas or ended by dots. */
+/* Parser for Erlang expressions that are separated by commas or terminated by dots. */
 #ifndef ERLANG_EVAL_PARSER_H
 #define ERLANG_EVAL_PARSER_H
 
 #include "erlang/eval/ast.h"
 
+/* A parse error and its 1-based position in the source text. */
 struct parse_fault {
 	unsigned line;
 	unsigned column;
-	const char *message; /* in the arena, or static */
+	const char *message; /* static, or allocated from the parser's arena */
 };
 
-/* *ret: an AST_BLOCK. ST_INVALID: *ret_fault says why. ST_LIMIT: too large or nested. */
+/* Parse Erlang expressions into one AST_BLOCK allocated from a. Returns ST_INVALID for a syntax
+ * error or excessive nesting, or ST_LIMIT if the program is too large; both set *ret_error. */
 CHECKED enum status parse_program(struct arena *a, const char *text, size_t len,
                                   const struct ast **ret, struct parse_fault *ret_fault);
 
-/* Dotted expressions, each a kid of the AST_BLOCK. */
+/* Like parse_program(), but every expression sequence must end with a dot and becomes a separate
+ * child of the returned AST_BLOCK. Empty input is allowed. */
 CHECKED enum status parse_dotted(struct arena *a, const char *text, size_t len,
                                  const struct ast **ret, struct parse_fault *ret_fault);
 

@@ -1,11 +1,11 @@
-/* <<Value:Size/type-unit:8, ...>>, and what is between the brackets of comprehensions. */
+/* Parsing of the bit syntax, <<Value:Size/type-unit:8, ...>>, and of comprehension qualifiers. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "erlang/eval/parser_core.h"
 #include "erlang/term/term.h"
 
-/* While a field is read: -1 where nothing was said. */
+/* Type specifiers of a binary segment. A field is -1 if it was not specified. */
 struct spec {
 	int type;
 	int unit;
@@ -15,7 +15,7 @@ struct spec {
 
 static const struct spec_word {
 	const char *text;
-	struct spec says; /* -1: nothing about it */
+	struct spec says; /* fields that the specifier does not set are -1 */
 } spec_words[] = {
     {"integer", {SEGMENT_INTEGER, -1, -1, -1}},
     {"float", {SEGMENT_FLOAT, -1, -1, -1}},

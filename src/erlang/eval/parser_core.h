@@ -1,6 +1,7 @@
-/* What the files of the parser share: the token at hand, and how to say what is wrong.
+/* Internal state and helpers of the Erlang parser.
  *
- * Functions return NULL after the first fault, which stays; p->token is the next unread one. */
+ * Errors are sticky: the first one is recorded, and functions return NULL or false from then on.
+ * p->token is the lookahead token. */
 #ifndef ERLANG_EVAL_PARSER_CORE_H
 #define ERLANG_EVAL_PARSER_CORE_H
 
@@ -8,59 +9,86 @@
 #include "erlang/eval/lexer.h"
 #include "erlang/eval/parser.h"
 
+/* An entry in the parser's list of interned variable names. */
 struct name {
 	const struct name *next;
 	const char *text;
 };
 
+/* State of the recursive-descent Erlang parser, with one token of lookahead. */
 struct parser {
 	struct arena *arena;
 	struct lexer lexer;
 	struct token token;
 	struct parse_fault fault;
-	enum status st;           /* first failure */
-	const struct name *names; /* interned so far */
+	enum status st;           /* status of the first error, or ST_OK */
+	const struct name *names; /* interned variable names */
 	unsigned n_names;
 	unsigned nesting;
 };
 
-/* A growing array in the arena. */
+/* A growable array of syntax tree nodes, allocated from the parser's arena. */
 struct items {
 	const struct ast **at;
 	size_t n;
 	size_t cap;
 };
 
+/* Read the next token into p->token. Returns false on a new or earlier error. */
 bool parser_advance(struct parser *p);
+
+/* Return true if the current token is the given keyword or punctuation and no error has
+ * occurred. */
 bool parser_at(const struct parser *p, const char *word_or_punct);
-/* Move over it if it is next. */
+/* Consume the current token if it is the given keyword or punctuation. Returns false if it is not,
+ * or on error. */
 bool parser_accept(struct parser *p, const char *word_or_punct);
-/* The same, and a fault when something else is. */
+/* Consume the given keyword or punctuation, or record a syntax error and return false. */
 bool parser_expect(struct parser *p, const char *word_or_punct);
+
+/* Record a syntax error at the current token, unless an error is already recorded. message is not
+ * copied. Always returns NULL. */
 const struct ast *parser_fail(struct parser *p, const char *what);
-/* "syntax error before: ..." at the next token. */
+/* Record the error "syntax error before: ..." for the current token. Always returns NULL. */
 const struct ast *parser_unexpected(struct parser *p);
-/* x with those kids. */
+/* Make items the children of the node x, without copying them, and return x. */
 const struct ast *parser_with_kids(struct ast *x, const struct items *items);
+
+/* Record ST_LIMIT for an exhausted arena, unless an error is already recorded. Always returns
+ * false. */
 bool parser_out_of_memory(struct parser *p);
+
+/* Allocate a syntax tree node at the position of the current token. Returns NULL on error. */
 struct ast *parser_node(struct parser *p, enum ast_kind kind);
+
+/* Append x to items. Returns false if x is NULL or allocation fails. */
 bool parser_push(struct parser *p, struct items *items, const struct ast *x);
+
+/* Intern a variable name, so that names can be compared by address. text is not copied. Returns
+ * NULL if there are too many variables or allocation fails. */
 const char *parser_intern(struct parser *p, const char *text);
-/* An array of n copies, or NULL. */
+/* Allocate n elements of `size` bytes from the parser's arena. Returns NULL on error. */
 void *parser_array(struct parser *p, size_t n, size_t size);
 
+/* Parse one Erlang expression. Returns NULL on error. */
 const struct ast *parse_expr(struct parser *p);
+
+/* Parse an operand and any suffixes: call arguments, :Function or a map update. Returns NULL on
+ * error. */
 const struct ast *parse_primary(struct parser *p);
-/* What a primary starts with: no call, no module, no update behind it. */
+/* Parse a literal, variable, bracketed expression or keyword expression, without any call,
+ * :Function or map update suffix. Returns NULL on error. */
 const struct ast *parse_operand(struct parser *p);
-/* One or more expressions between commas: an AST_BLOCK. */
+/* Parse one or more comma-separated expressions into an AST_BLOCK. Returns NULL on error. */
 const struct ast *parse_body(struct parser *p);
 
-/* Forms that begin with a word: case, if, try, fun, begin. */
+/* Parse an expression that starts with case, if, try, fun or begin. Returns NULL on error. */
 const struct ast *parse_word(struct parser *p);
-/* <<...>>, with the brackets' opening read. */
+/* Parse a binary or a binary comprehension. The current token must be "<<". Returns NULL on
+ * error. */
 const struct ast *parse_binary(struct parser *p);
-/* The qualifiers of a comprehension, up to the closing bracket. */
+/* Parse the generators and filters of the comprehension x, and consume the closing bracket. Returns
+ * false on error. */
 bool parse_qualifiers(struct parser *p, struct ast *x, const char *closing);
 
 #endif

@@ -1,4 +1,5 @@
-/* Operands: literals, variables, brackets of all kinds but <<>>, and what may follow an operand. */
+/* Parsing of operands (literals, variables, lists, tuples, maps and parenthesized expressions) and
+ * their suffixes. */
 #include "erlang/eval/parser_core.h"
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
@@ -13,7 +14,7 @@ static const struct ast *literal(struct parser *p)
 	return parser_advance(p) ? x : NULL;
 }
 
-/* Strings that follow each other are one. */
+/* Parse a string literal. Adjacent literals are concatenated. */
 static const struct ast *string(struct parser *p)
 {
 	struct ast *x = parser_node(p, AST_LITERAL);
@@ -52,7 +53,7 @@ static const struct ast *variable(struct parser *p)
 	return parser_advance(p) ? x : NULL;
 }
 
-/* Expressions between commas, up to the closing bracket, which is read. */
+/* Parse comma-separated expressions into items, and consume the closing bracket. */
 static bool sequence(struct parser *p, const char *closing, struct items *items)
 {
 	if (parser_accept(p, closing))
@@ -110,7 +111,7 @@ static const struct ast *tuple(struct parser *p)
 	return parser_with_kids(x, &items);
 }
 
-/* #{...}: makes a map, or, behind an expression, updates one. */
+/* Parse #{...}: a new map, or an update of the expression base if that is not NULL. */
 static const struct ast *map(struct parser *p, const struct ast *updated)
 {
 	struct ast *x = parser_node(p, AST_MAP);

@@ -1,4 +1,4 @@
-/* case, if, try, fun and begin: everything that has clauses. */
+/* Parsing of expressions that start with a keyword: case, if, try, fun and begin. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,7 +7,7 @@
 
 /* NOLINTBEGIN(bugprone-sizeof-expression): arrays of pointers are meant */
 
-/* Clauses of unknown number, grown in the arena. */
+/* A growable array of clauses, allocated from the parser's arena. */
 struct clauses {
 	struct ast_clause *at;
 	size_t n;
@@ -43,7 +43,7 @@ static bool guards(struct parser *p, struct ast_clause *clause)
 	return true;
 }
 
-/* [when Guards] -> Body */
+/* Parse "[when Guards] -> Body". */
 static bool guarded_body(struct parser *p, struct ast_clause *clause)
 {
 	if (parser_accept(p, "when") && !guards(p, clause))
@@ -111,7 +111,8 @@ static const struct ast *parse_if(struct parser *p, struct ast *x)
 	return parser_expect(p, "end") ? x : NULL;
 }
 
-/* Class:Reason:Stack was read as an expression; take it apart. Without a class it is throw. */
+/* Parse Class:Reason:Stack as an expression and split it into its parts. The class defaults to
+ * throw. */
 static bool catch_pattern(struct parser *p, struct ast_clause *clause)
 {
 	const struct ast *x = parse_expr(p);
@@ -184,7 +185,7 @@ static const struct ast *parse_try(struct parser *p, struct ast *x)
 	return parser_expect(p, "end") ? x : NULL;
 }
 
-/* fun name/1, fun m:f/1; any part may be a variable. */
+/* Parse fun F/A or fun M:F/A. Any part may be a variable. */
 static const struct ast *fun_reference(struct parser *p, struct ast *x)
 {
 	struct items items = {0};
@@ -228,7 +229,8 @@ static bool fun_clauses(struct parser *p, struct ast *x, struct clauses *clauses
 	do {
 		struct ast_clause *clause;
 
-		/* The first clause's name was read to tell it from a reference. */
+		/* parse_fun() has already consumed the name of the first clause, to distinguish a
+		 * named fun from a fun reference. */
 		if (x->name != NULL && clauses->n > 0) {
 			if (p->token.kind != TOKEN_VAR || strcmp(p->token.text, x->name) != 0)
 				return parser_unexpected(p) != NULL;

@@ -1,30 +1,38 @@
-/* Text as Erlang passes it: lists of characters, binaries, and lists of both. */
+/* Conversion of Erlang chardata and iolists: character lists, binaries and nested lists of both. */
 #ifndef ERLANG_EVAL_TEXT_H
 #define ERLANG_EVAL_TEXT_H
 
 #include "erlang/eval/machine.h"
 
+/* A growable array of Unicode code points. */
 struct chars {
-	uint32_t *at; /* in the arena of the run */
+	uint32_t *at; /* allocated from the interpreter's arena */
 	size_t n;
 	size_t cap;
 };
 
 enum text_encoding { TEXT_LATIN1, TEXT_UTF8 };
 
-/* Characters of t, binaries in it being in that encoding. false: t is no such text, or there was
- * a signal. */
+/* Flatten the Erlang chardata t into code points, decoding binaries with the given encoding.
+ * Returns false if t is invalid or a limit is exceeded; only the latter sets m->signal. */
 bool text_chars(struct machine *m, const struct term *t, enum text_encoding binaries,
                 struct chars *ret);
+
+/* Append a code point to c. Returns false and sets SIGNAL_LIMIT if the arena is exhausted. */
 bool text_push(struct machine *m, struct chars *c, uint32_t code);
 
+/* Build an Erlang string (a list) from n code points. Returns NULL if a limit is exceeded. */
 const struct term *text_list(struct machine *m, const uint32_t *at, size_t n);
+
+/* Build a UTF-8 Erlang binary from n code points. Returns NULL if a limit is exceeded. */
 const struct term *text_binary(struct machine *m, const uint32_t *at, size_t n);
 
-/* Bytes of an iolist appended to out. false: t is none, or there was a signal. */
+/* Append the bytes of the iolist t to out. Returns false if t is not an iolist or a limit is
+ * exceeded; only the latter sets m->signal. */
 bool text_bytes(struct machine *m, const struct term *t, struct buf *out);
 
-/* A list of the code points of UTF-8 text. */
+/* Convert UTF-8 text to an Erlang list of code points. Invalid bytes are interpreted as Latin-1.
+ * Returns NULL if a limit is exceeded. */
 const struct term *text_from_utf8(struct machine *m, const void *text, size_t len);
 
 #endif

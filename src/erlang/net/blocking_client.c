@@ -11,16 +11,16 @@
 #include "erlang/term/term.h"
 
 enum {
-	RESULT_MAX = 64 * 1024 * 1024, /* a result that needs more is refused */
+	RESULT_MAX = 64 * 1024 * 1024, /* maximum size of an encoded RPC result in bytes */
 	TICKTIME_S = 60,
 	SILENCE_MS = 5000,
-	RPC_MAX_MS = 3600 * 1000, /* "infinity" of a tool */
+	RPC_MAX_MS = 3600 * 1000, /* upper bound on timeouts, including "infinity" */
 };
 
 struct tool {
 	uv_loop_t loop;
 	struct net *net;
-	bool done; /* the answer that run() waits for is there, or the network closed */
+	bool done; /* the operation that run_until_done() waits for has completed */
 };
 
 static void ignore_message(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
@@ -48,7 +48,7 @@ static void ignore_down(void *arg, const char *node, uint64_t epoch, const char 
 	(void)why;
 }
 
-/* Nobody may call functions of a tool; the caller's own time limit tells it. */
+/* The client does not serve incoming calls; the remote caller times out. */
 static void ignore_call(void *arg, const struct net_call *call)
 {
 	(void)arg;
@@ -77,7 +77,8 @@ static void ignore_trace(void *arg, const char *text)
 	(void)text;
 }
 
-/* Turn the loop until the answer is there: net.h's calls all end by themselves. */
+/* Run the event loop until the current operation completes. Operations in net.h have their own
+ * timeouts, so this always returns. */
 static void run(struct tool *t)
 {
 	while (!t->done)
@@ -182,7 +183,7 @@ bool tool_ping(struct tool *t, const char *node)
 
 struct rpc {
 	struct tool *tool;
-	struct buf result; /* encoded: the term lives only during the callback */
+	struct buf result; /* encoded copy; the term is valid only during the callback */
 	enum status st;
 };
 

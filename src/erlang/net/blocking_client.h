@@ -1,7 +1,8 @@
-/* A node that only asks: what bin/erl needs of the distribution, as blocking calls.
+/* Blocking Erlang distribution client, used by bin/erl.
  *
- * It neither listens nor registers with EPMD. Each call runs a loop of its own until the answer
- * is there or the time is over; for programs, never inside a node. */
+ * The client neither listens nor registers with EPMD. Each call runs a private event loop until it
+ * completes or times out. It is meant for command-line programs and must not be used inside a
+ * node. */
 #ifndef ERLANG_NET_BLOCKING_CLIENT_H
 #define ERLANG_NET_BLOCKING_CLIENT_H
 
@@ -15,21 +16,27 @@ struct arena;
 struct term;
 struct tool;
 
+/* Identity and settings of a blocking Erlang distribution client. */
 struct tool_config {
-	const char *name; /* this tool's node name */
+	const char *name; /* the client's own node name */
 	bool short_names;
 	const char *cookie;
 	uint16_t epmd_port;
 };
 
-/* ST_IO and others with why in words. */
+/* Create a blocking Erlang distribution client, to be released with dist_client_close(). On
+ * failure, returns the error status and writes a message to errbuf. */
 CHECKED enum status tool_open(const struct tool_config *config, struct tool **ret, char *why,
                               size_t why_cap);
+
+/* Close all connections, wait until they are closed and free the client, which may be NULL. */
 void tool_close(struct tool *t);
 
-/* net_adm:ping/1. */
+/* Ping an Erlang node, like net_adm:ping/1, and wait for the result. Returns true if the node
+ * replies. */
 bool tool_ping(struct tool *t, const char *node);
 
+/* A remote call of module:function(args) on an Erlang node, for dist_client_rpc(). */
 struct tool_call {
 	const char *node;
 	const char *module;
@@ -38,16 +45,19 @@ struct tool_call {
 	unsigned timeout_ms;
 };
 
-/* rpc:call/5: result copied into the arena. ST_CLOSED: no connection, it broke, or no answer in
- * time; ST_NOMEM, ST_LIMIT. */
+/* Call a remote function, like rpc:call/5, and wait for the result, which is allocated from arena.
+ * Returns ST_CLOSED if the connection fails or the call times out, and ST_NOMEM or ST_LIMIT if the
+ * result cannot be stored. */
 CHECKED enum status tool_rpc(struct tool *t, const struct tool_call *call, struct arena *arena,
                              const struct term **ret);
 
-/* net_adm:names/1: at most cap names. ST_NOT_FOUND: no EPMD answers on that host. */
+/* List the nodes registered with EPMD on host, like net_adm:names/1. Stores up to cap entries in
+ * ret and their count in *ret_n. Returns ST_NOT_FOUND if EPMD does not respond. */
 CHECKED enum status tool_names(struct tool *t, const char *host, struct net_name *ret, size_t cap,
                                size_t *ret_n);
 
-/* nodes(connected). */
+/* Store the names of up to cap connected nodes in ret, like nodes(connected), and return their
+ * count. */
 size_t tool_nodes(const struct tool *t, char ret[][NET_NAME_MAX], size_t cap);
 
 #endif

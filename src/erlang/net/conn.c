@@ -1,9 +1,10 @@
-/* One socket between two nodes, from its making to its closing; see internal.h.
+/* Life cycle of a TCP connection between two Erlang nodes; see internal.h.
  *
- *     connecting ──► handshake ──► up ──► closed
- *                        ├──► rival ─┘
- *                        └──► life line ──► closed
- * What is said over it is decided in handshake.c and link.c. */
+ *     connecting ──► handshake ──────────► up ──► closed
+ *                        ├──► name conflict ┘
+ *                        └──► liveness ──► closed
+ *
+ * The protocol itself is handled in handshake.c and link.c. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -73,7 +74,8 @@ static void conn_closed(uv_handle_t *handle)
 	net_maybe_closed(n);
 }
 
-/* Tell those above that the link is gone. */
+/* Handle the loss of an established link: fail its requests, schedule a reconnect and notify the
+ * application. */
 static void conn_down(struct net_conn *c, const char *why)
 {
 	struct net_peer *p = c->peer;
@@ -85,8 +87,8 @@ static void conn_down(struct net_conn *c, const char *why)
 	net_trace(n, "link to %s (epoch %llu) is down: %s", p->name, (unsigned long long)c->epoch,
 	          why);
 	net_requests_down(p, c, why);
-	/* Only a link that lived is evidence of life: one that is closed at once again and again
-	 * must not be redialled without pause. */
+	/* Reset the backoff only if the link stayed up for a while. Otherwise, a peer that always
+	 * closes the link immediately would cause a tight reconnect loop. */
 	if (net_now(n) - c->since_ms >= NET_GLARE_MS)
 		dial_alive(&p->dial, net_now(n));
 	else
@@ -118,7 +120,7 @@ void conn_close(struct net_conn *c, const char *why)
 		peer_attempt_missed(p, why);
 	else if (p->conn == c)
 		peer_attempt_failed(p, why);
-	net_wake_at(c->net, net_now(c->net)); /* a foreign peer may be forgotten */
+	net_wake_at(c->net, net_now(c->net)); /* let the timer free an unused non-member peer */
 }
 
 static void conn_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
@@ -126,7 +128,8 @@ static void conn_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 	struct net_conn *c = handle->data;
 
 	(void)suggested;
-	/* One buffer for all: libuv reads into it and hands it over before anybody else asks. */
+	/* All connections can share one buffer, because libuv invokes the read callback before it
+	 * requests another. */
 	*ret = uv_buf_init(c->net->read_buffer, NET_READ_MAX);
 }
 
@@ -223,7 +226,7 @@ enum status conn_came(void *arg, int fd, const union address *from)
 	if (st != ST_OK)
 		return st;
 	rc = uv_tcp_open(&c->tcp, fd);
-	assert(rc == 0); /* nothing of it can fail with a socket that is new */
+	assert(rc == 0); /* cannot fail for a newly accepted socket */
 	places_enter(n->places, &c->place, address_network(from), net_now(n));
 	if (conn_tune(c) != ST_OK) {
 		conn_close(c, "the connection broke at once");

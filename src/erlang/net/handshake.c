@@ -1,11 +1,11 @@
-/* Who may talk to us: drives the handshake of one connection and decides between several
- * connections with the same node. (erl_dist_protocol, "Distribution Handshake")
+/* Drives the handshake of a connection and resolves duplicate connections to the same node
+ * (erl_dist_protocol, "Distribution Handshake").
  *
- * While both sides connect to each other, the attempt of the greater name goes on. A node that
- * connects although we hold a link to it says that it has none: with the same creation it is
- * the same process and the old link is replaced at once. With another creation it has
- * restarted, or it is a second node of that name: the old link is given time for a sign of
- * life, which tells the two apart. */
+ * If two nodes connect to each other simultaneously, the attempt of the node with the greater name
+ * wins. A node that connects while we have a link to it evidently has no link on its side. If its
+ * creation is unchanged, it is the same process, and the old link is replaced immediately.
+ * Otherwise, it has either restarted or is a second node with the same name. To distinguish the two
+ * cases, we wait briefly for traffic on the old link. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -14,17 +14,18 @@
 #include "erlang/net/internal.h"
 #include "net/socket.h"
 
-/* What is said at once: a status and a challenge. */
+/* The largest handshake write consists of two packets: a status and a challenge. */
 enum { HELLO_OUT_MAX = 2 * HANDSHAKE_PACKET_MAX };
 
-/* How long an old link of a member is listened to before a rival takes over. */
+/* Return how long to wait for traffic on a member's existing link before a new connection with the
+ * same node name replaces it. */
 static int64_t rival_ms(const struct net *n)
 {
 	return (int64_t)n->config.member_silence_ms / 2 + 20;
 }
 
-/* Handshake packets are small and the socket's buffer is empty: what does not fit at once will
- * not be waited for. */
+/* Write out to the socket and release it. Handshake packets are small and the send buffer is empty,
+ * so a short write is treated as a failure and returns false. */
 static bool hello_write(struct net_conn *c, struct buf *out)
 {
 	uv_buf_t bytes = uv_buf_init((char *)out->base, (unsigned)out->len);
@@ -50,8 +51,8 @@ void hello_connected(struct net_conn *c)
 	net_socket_random(&start.challenge, sizeof start.challenge);
 	buf_init(&out, HELLO_OUT_MAX);
 	handshake_connect(&c->handshake, &start, &out);
-	/* Two round trips, and the time that it may take to tell us from another of our name; a
-	 * cut in the midst of them must not hold up the next attempt for long. */
+	/* Allow for two round trips and the peer's duplicate name check. The timeout is short so
+	 * that a partition during the handshake does not delay the next attempt for long. */
 	c->deadline_ms = net_now(n) + NET_FOREIGN_HANDSHAKE_MS;
 	if (c->peer->member)
 		c->deadline_ms = net_now(n) + rival_ms(n) + 4 * dial_patience(c->peer->connect_ms);
@@ -60,9 +61,10 @@ void hello_connected(struct net_conn *c)
 		conn_close(c, "the connection broke during the handshake");
 }
 
-/* EPMD knows only the part before the @: a caller that calls itself x@127.0.0.1 and comes over
- * the loopback looks for us under that host, whatever ours is. Not so a member: it knows our
- * name, also when all of them live on loopback addresses. */
+/* Choose the node name to present to a connecting peer. EPMD only knows the part before the @, so a
+ * client named x@127.0.0.1 that connects over loopback expects that host in our name, regardless of
+ * the configured one. Members always get the real name, even if the whole cluster runs on loopback
+ * addresses. */
 static void self_name(const struct net_conn *c, char ret[NET_NAME_MAX])
 {
 	const char *host = dist_name_host(c->handshake.peer);
@@ -82,13 +84,14 @@ static void self_name(const struct net_conn *c, char ret[NET_NAME_MAX])
 	}
 }
 
-/* Our own attempt is under way: whose goes on? */
+/* Decide whether the incoming connection c may proceed, given any outgoing attempt to the same
+ * peer. */
 static enum handshake_verdict glare(struct net_conn *c, struct net_peer *p, const char *self)
 {
 	const struct net_conn *own = p->conn;
 
 	if (p->stage != ATTEMPT_CONN || own->state == CONN_CONNECTING)
-		return HANDSHAKE_OK; /* they have not heard of it */
+		return HANDSHAKE_OK; /* our attempt has not reached the peer yet */
 	if (strcmp(self, p->name) < 0)
 		return HANDSHAKE_OK_SIMULTANEOUS;
 	if (net_now(c->net) - own->since_ms > NET_ATTEMPT_PATIENCE_MS)
@@ -115,15 +118,15 @@ static enum handshake_verdict judge(struct net_conn *c, const char *self)
 	verdict = glare(c, p, self);
 	if (verdict == HANDSHAKE_NOK)
 		return verdict;
-	/* Our own attempt goes on until this caller has proved itself: a stranger who only uses
-	 * the name must not be able to end it. */
+	/* Keep our own attempt running until this connection is authenticated, so that an impostor
+	 * cannot cancel it merely by claiming the peer's name. */
 	c->peer = p;
 	if (!p->member)
 		c->deadline_ms = c->since_ms + NET_FOREIGN_HANDSHAKE_MS;
 	return verdict;
 }
 
-/* A caller that has only a host asks for a name of our choice. */
+/* Generate a random node name for a peer that sent only its host and requested a dynamic name. */
 static void name_caller(const struct net_conn *c, char ret[DIST_NAME_MAX])
 {
 	uint32_t random[2];
@@ -146,7 +149,8 @@ static enum status hello_decide(struct net_conn *c, struct buf *out)
 	return handshake_decide(&c->handshake, judge(c, self), self, named ? given : NULL, out);
 }
 
-/* Only what came of our own calls: a stranger can use any name, but not answer at its address. */
+/* Report a rejected handshake with a member, for outgoing connections only. An impostor can claim
+ * any name when it connects, but cannot accept connections at the member's address. */
 static void tell_refusal(struct net_conn *c)
 {
 	const struct net_ops *ops = &c->net->ops;
@@ -160,8 +164,8 @@ static void hello_failed(struct net_conn *c)
 {
 	const char *why = c->handshake.why;
 
-	/* Which of two simultaneous attempts goes on is nobody's fault; and who refuses us is told
-	 * as such. */
+	/* Losing a simultaneous connect is not an error, and rejections of outgoing connections are
+	 * reported by report_member_rejection(). */
 	if ((!c->outgoing || c->handshake.refusal == REFUSAL_NONE) &&
 	    strncmp(why, "simultaneous", 12) != 0 && strcmp(why, "not allowed") != 0)
 		net_refused(c->net, c->handshake.peer, c->address, why);
@@ -202,14 +206,14 @@ static void hello_up(struct net_conn *c)
 		life_open(c);
 	if (c->state == CONN_UP)
 		net_requests_up(p);
-	/* What came right behind the handshake belongs to the link. */
+	/* Bytes received after the last handshake packet belong to the link. */
 	memset(&c->packets, 0, sizeof c->packets);
 	if (c->state == CONN_UP && rest.len > 0)
 		link_read(c, rest.base, rest.len);
 	buf_close(&rest);
 }
 
-/* The link that is up gives way to this one. */
+/* Close the peer's current link and replace it with c. */
 static void hello_replace(struct net_conn *c)
 {
 	assert(c->peer->up != NULL && c->peer->up != c);
@@ -220,8 +224,8 @@ static void hello_replace(struct net_conn *c)
 		conn_close(c, "overtaken by another connection");
 }
 
-/* Of two connections made against each other at the same time both sides keep the one that
- * the greater name made. */
+/* Return true if the link `old` takes precedence over c. After a simultaneous connect, both sides
+ * keep the connection initiated by the node with the greater name. */
 static bool older_stays(const struct net_conn *c, const struct net_conn *old)
 {
 	bool we_are_greater = strcmp(c->handshake.self, c->peer->name) > 0;
@@ -233,7 +237,8 @@ static bool older_stays(const struct net_conn *c, const struct net_conn *old)
 	return old->outgoing == we_are_greater;
 }
 
-/* Authenticated on both sides. */
+/* Make a mutually authenticated connection the peer's link, unless the existing link takes
+ * precedence. */
 static void hello_done(struct net_conn *c)
 {
 	if (c->peer->up == NULL)
@@ -244,7 +249,7 @@ static void hello_done(struct net_conn *c)
 		hello_replace(c);
 }
 
-/* Tell a caller that proved itself that it is connected. */
+/* Send the challenge acknowledgment to an authenticated peer and complete the handshake. */
 static void hello_confirm(struct net_conn *c)
 {
 	struct buf out;
@@ -258,7 +263,8 @@ static void hello_confirm(struct net_conn *c)
 		hello_done(c);
 }
 
-/* A caller proved itself. When it may be a second node of a member's name, it has to wait. */
+/* Accept an authenticated incoming connection, or defer the decision if it may come from a second
+ * node that uses a member's name. */
 static void hello_verified(struct net_conn *c)
 {
 	const struct net_conn *old = c->peer->up;
@@ -280,7 +286,7 @@ static void hello_refuse_name(struct net_conn *c)
 
 	buf_init(&out, HELLO_OUT_MAX);
 	handshake_refuse_name(&c->handshake, &out);
-	(void)hello_write(c, &out); /* it is closed anyway */
+	(void)hello_write(c, &out); /* best effort: the connection is about to close */
 }
 
 int64_t hello_rival_tick(struct net_conn *c, int64_t now_ms)
@@ -300,7 +306,8 @@ int64_t hello_rival_tick(struct net_conn *c, int64_t now_ms)
 	return INT64_MAX;
 }
 
-/* One packet; false: there is none, or no more is wanted. */
+/* Process one buffered handshake packet. Returns false if no complete packet is available or
+ * processing must stop. */
 static bool hello_packet(struct net_conn *c)
 {
 	struct cursor at = cursor_of(c->packets.base, c->packets.len);

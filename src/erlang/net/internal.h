@@ -1,8 +1,8 @@
-/* What the files of net share: the net, its peers, its connections. Not for other modules.
+/* Private types and functions of the Erlang distribution transport.
  *
- *     net ── peers ── attempt: name → EPMD → connection → handshake
- *      │       └───── up: the one connection in use
- *      └──── conns ── every socket, from accept or connect to its closing */
+ *     net ── peers ── connection attempt: DNS → EPMD → TCP → handshake
+ *      │       └───── link: the established connection
+ *      └──── conns ── every socket, from accept or connect until it is closed */
 #ifndef ERLANG_NET_INTERNAL_H
 #define ERLANG_NET_INTERNAL_H
 
@@ -28,122 +28,127 @@ struct epmd_register;
 struct net_resolve;
 
 enum conn_state {
-	CONN_CONNECTING, /* outgoing: TCP is not there yet */
-	CONN_HANDSHAKE,  /* names and cookies are exchanged */
-	CONN_RIVAL,      /* authenticated, while the node's old link is asked for a sign of life */
+	CONN_CONNECTING, /* outgoing TCP connect in progress */
+	CONN_HANDSHAKE,  /* exchanging names and cookie challenges */
+	CONN_RIVAL,      /* authenticated; checking whether the old link is still alive */
 	CONN_UP,
-	CONN_LIFE,   /* silent beside a member's link: liveness.c */
-	CONN_CLOSED, /* waits for libuv to let go */
+	CONN_LIFE,   /* idle liveness connection; see liveness.c */
+	CONN_CLOSED, /* waiting for libuv's close callback */
 	CONN_STATES,
 };
 
+/* A TCP connection to another Erlang node. It is freed asynchronously after conn_close(). */
 struct net_conn {
 	struct queue queue; /* in net.conns */
-	struct queue dirty; /* in net.dirty while something is to be flushed */
+	struct queue dirty; /* in net.dirty while output is waiting to be flushed */
 	struct net *net;
-	enum conn_state state; /* moved only by conn_move() */
-	struct place place;    /* of an incoming one; kept once it has proved the cookie */
+	enum conn_state state; /* changed only by conn_set_state() */
+	struct place place;    /* incoming only; protected from eviction once authenticated */
 	bool outgoing;
-	bool life;    /* outgoing: to be a life line */
-	bool writing; /* an asynchronous write is under way */
-	bool suspect; /* silent for too long: one more look before it is closed */
+	bool life;    /* outgoing only: opened as a liveness connection */
+	bool writing; /* an asynchronous write is in progress */
+	bool suspect; /* idle timeout expired; poll once more before closing */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	uv_write_t write;
-	size_t writing_bytes;  /* of the asynchronous write */
-	struct net_peer *peer; /* who it is with, once its name is known */
+	size_t writing_bytes;  /* size of the write in progress */
+	struct net_peer *peer; /* remote node, or NULL until its name is known */
 	union address own;
 	union address remote;
-	char address[ADDRESS_TEXT_MAX]; /* the latter, in words */
+	char address[ADDRESS_TEXT_MAX]; /* remote address as text */
 	struct handshake handshake;
-	struct buf packets; /* handshake bytes that are not a whole packet */
+	struct buf packets; /* received handshake bytes not yet processed */
 	struct link_in in;
 	struct link_out out;
-	struct link_room room; /* of what is not urgent */
-	bool large_lost;       /* told once */
-	bool held;             /* something waits for room */
+	struct link_room room; /* limits non-urgent data in flight */
+	bool large_lost;       /* on_mtu_blackhole has been called */
+	bool held;             /* output is waiting for the send window */
 	struct services services;
-	struct buf member_head; /* control part of messages to a member */
-	uint64_t epoch;   /* of an authenticated connection, or of the link that this is beside */
-	int64_t since_ms; /* when it was made; when up: since it is up */
-	int64_t deadline_ms; /* for what it is doing now */
-	int64_t heard_ms;    /* last bytes read */
-	int64_t said_ms;     /* last bytes written */
+	struct buf member_head; /* encoded control message for sends to a member */
+	uint64_t epoch;   /* epoch of the link; a liveness connection shares it */
+	int64_t since_ms; /* time of creation, or of entering CONN_NAME_CONFLICT or CONN_UP */
+	int64_t deadline_ms; /* deadline of the current state */
+	int64_t heard_ms;
+	int64_t said_ms;
 	uint64_t bytes_in;
 	uint64_t bytes_out;
 };
 
-/* Where an attempt to reach a peer stands. */
+/* Current stage of an outgoing connection attempt. */
 enum attempt_stage { ATTEMPT_NONE, ATTEMPT_RESOLVE, ATTEMPT_EPMD, ATTEMPT_CONN };
 
+/* A remote Erlang node, with its established link or the connection attempt in progress. */
 struct net_peer {
 	struct queue queue; /* in net.peers */
 	struct net *net;
 	char name[NET_NAME_MAX];
 	bool member;
-	struct net_conn *up; /* the link in use */
+	struct net_conn *up; /* established link, or NULL */
 	enum attempt_stage stage;
 	int64_t stage_deadline_ms;
-	bool extended; /* the deadline was put off once, for an EPMD that is there */
-	struct net_resolve *resolving; /* may outlive its attempt: one at a time */
+	bool extended; /* extended once because EPMD accepted the connection */
+	struct net_resolve *resolving; /* at most one lookup; may outlive its attempt */
 	struct epmd_query *query;
-	struct net_conn *conn;         /* of the attempt */
-	struct address_list addresses; /* last known; the first one is who answered last */
-	unsigned turn;                 /* of these the attempt is with */
-	bool nameless;                 /* told that its host name has no address */
-	int64_t connect_ms; /* how long the last connection took to be made; -1: none yet */
+	struct net_conn *conn;         /* connection of the current attempt */
+	struct address_list addresses; /* last DNS result, most recently reached first */
+	unsigned turn;                 /* index of the address being tried */
+	bool nameless;                 /* NET_REASON_HOST_NOT_FOUND has been reported */
+	int64_t connect_ms; /* duration of the last TCP connect, or -1 if unknown */
 	struct dial dial;
-	size_t waiting; /* calls of ours that want it connected */
+	size_t waiting; /* pending outgoing requests that need this peer */
 	uint64_t reconnects;
-	uint64_t past_in;  /* bytes of the connections that are closed */
-	uint64_t past_out; /* ... */
+	uint64_t past_in;  /* bytes received on earlier links */
+	uint64_t past_out; /* bytes sent on earlier links */
 };
 
-/* A ping, call or process of ours. */
+/* A pending outgoing request to an Erlang node: a ping, an RPC or a spawned remote process. */
 struct net_request {
 	struct queue queue; /* in net.requests */
-	uint64_t id;        /* in its reference */
+	uint64_t id;        /* embedded in the request's Erlang reference */
 	struct net_peer *peer;
-	bool sent; /* over conn */
+	bool sent; /* the request has been sent on conn */
 	struct net_conn *conn;
 	int64_t deadline_ms;
-	net_ping_cb ping_cb; /* one of the two, or a process */
+	net_ping_cb ping_cb; /* ping_cb and rpc_cb are both NULL for a spawn */
 	net_rpc_cb rpc_cb;
 	void *arg;
-	struct net_process_ops process; /* nothing in it: nobody wants to know any more */
-	struct buf pid;                 /* of the process, encoded; empty: not known yet */
-	/* Encoded {Module, Function, Args}, of a process {..., GroupLeader, Hears}; empty for a
-	 * ping. */
+	struct net_process_ops process; /* spawn callbacks; zeroed on cancellation */
+	struct buf pid;                 /* encoded pid of the remote process; empty until known */
+	/* The encoded call: {Module, Function, Args} for an RPC, {Module, Function, Args,
+	 * GroupLeader, PassReplyPid} for a spawn, and empty for a ping. */
 	struct buf call;
 };
 
-/* net_adm:names */
+/* A pending EPMD names query (net_adm:names/1). The host's addresses are tried in order. */
 struct net_names_query {
 	struct queue queue; /* in net.names */
 	struct net *net;
 	struct net_resolve *resolving;
 	struct epmd_query *query;
 	struct address_list addresses;
-	unsigned turn;       /* of these one is asked */
-	int64_t deadline_ms; /* for this one */
+	unsigned turn;       /* index of the address being queried */
+	int64_t deadline_ms; /* deadline for the current address */
 	int64_t end_ms;
-	const char *why; /* what to say when nobody answers */
+	const char *why; /* error to report if no address responds */
 	net_names_cb cb;
 	void *arg;
 };
 
+/* The Erlang distribution transport of a node: its listeners, peers, connections and requests, all
+ * on one libuv loop. */
 struct net {
 	struct uv_loop_s *loop;
 	struct net_config config;
 	struct net_ops ops;
-	char alive[NET_NAME_MAX]; /* our name before the @ */
+	char alive[NET_NAME_MAX]; /* the part of the local node name before the @ */
 	uint32_t creation;
 	uint16_t port;
 	size_t n_listeners;
-	struct listener *listeners[3]; /* the interface's; and loopback's, for tools on this host */
-	struct places *places;         /* of incoming connections */
+	/* configured interface, plus loopback for local clients */
+	struct listener *listeners[3];
+	struct places *places;         /* limits incoming connections */
 	uv_timer_t timer;
-	int64_t timer_at_ms; /* when it fires; INT64_MAX: never */
+	int64_t timer_at_ms; /* next timer expiry, or INT64_MAX if not armed */
 	uv_prepare_t prepare;
 	uv_check_t check;
 	struct queue peers;
@@ -154,115 +159,196 @@ struct net {
 	size_t n_peers;
 	size_t n_requests;
 	uint64_t last_epoch;
-	uint64_t last_call;    /* of theirs */
-	uint64_t last_request; /* of ours */
+	uint64_t last_call;    /* last ID assigned to an incoming call */
+	uint64_t last_request; /* last ID assigned to an outgoing request */
 	struct epmd_register *registration;
-	struct prng jitter; /* for backoff only */
+	struct prng jitter; /* used only for reconnect backoff */
 	struct refusals refusals;
 	uint64_t n_refused;
-	char *read_buffer; /* NET_READ_MAX bytes for whoever reads now */
+	char *read_buffer; /* NET_READ_MAX bytes, shared by all connections */
 	bool closing;
-	size_t handles; /* not closed: connections, timers, registration */
+	size_t handles; /* open handles that net_close() must wait for */
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
 	bool closed;
 };
 
-/* net.c */
+/* Return the event loop's cached monotonic time in milliseconds. */
 int64_t net_now(const struct net *n);
+
+/* Complete net_close() if the last handle has closed: free the peers and invoke the close
+ * callback. */
 void net_maybe_closed(struct net *n);
-/* Make sure that the timer fires at at_ms or before. */
+/* Arm the transport's timer to fire no later than at_ms, on the net_now() clock. Does nothing
+ * during shutdown. */
 void net_wake_at(struct net *n, int64_t at_ms);
+
+/* Format a diagnostic message and pass it to net_ops.on_trace, if set. */
 void net_trace(struct net *n, const char *fmt, ...) PRINTF(2, 3);
-/* Report a refusal, if it is to be told: net/log_throttle.h. */
+/* Count a rejected connection and report it to net_ops.on_rejected, subject to rate limiting
+ * (net/log_throttle.h). */
 void net_refused(struct net *n, const char *node, const char *address, const char *why);
 
-/* peer.c */
+/* Return the peer with the given node name, or NULL if there is none. */
 struct net_peer *peer_find(struct net *n, const char *name);
+
+/* Find or create the peer with the given node name. Returns ST_LIMIT if there are too many peers,
+ * or ST_NOMEM. */
 CHECKED enum status peer_get(struct net *n, const char *name, struct net_peer **ret);
+
+/* Cancel the peer's connection attempt and DNS lookup, remove it from the peer list and free it. */
 void peer_free(struct net_peer *p);
-/* Give the attempt up, if there is one. */
+/* Cancel the outgoing connection attempt to p, if there is one. */
 void peer_attempt_drop(struct net_peer *p);
-/* The attempt's connection did not lead to a link. */
+/* End a failed connection attempt and schedule a retry with backoff. If the peer has no link, its
+ * unsent requests fail with the given reason. */
 void peer_attempt_failed(struct net_peer *p, const char *why);
-/* Nobody was there: perhaps somebody is at the next address of its host. */
+/* Try the peer's next address after the current one proved unreachable. If none is left, fail the
+ * connection attempt with the given reason. */
 void peer_attempt_missed(struct net_peer *p, const char *why);
-/* Somebody was, after so long. */
+/* Record that a TCP connect to p succeeded after elapsed_ms, and prefer that address in future
+ * attempts. */
 void peer_attempt_reached(struct net_peer *p, int64_t took_ms);
-/* How long to wait for somebody at the address that the attempt is with. */
+/* Return the connect timeout in milliseconds for the peer address currently being tried. */
 int64_t peer_patience(const struct net_peer *p);
-/* Do what is due; returns when to come again. */
+/* Start or time out a connection attempt to p if one is due. Returns the next deadline in
+ * milliseconds, or INT64_MAX if there is none. */
 int64_t peer_tick(struct net_peer *p, int64_t now_ms);
-/* Forget a foreign node that nobody has to do with any more. Only the net's timer calls this,
- * so that no peer vanishes under somebody who still uses it. */
+/* Free a non-member peer that has no connections, requests or connection attempt. Only the timer
+ * callback may call this, so that a peer is never freed while a caller still uses it. */
 void peer_maybe_forget(struct net_peer *p);
 
-/* conn.c */
+/* Allocate a connection and add it to n->conns. Release it with conn_close(). Returns ST_NOMEM or
+ * ST_IO on failure. */
 CHECKED enum status conn_new(struct net *n, bool outgoing, struct net_conn **ret);
+
+/* Start an asynchronous TCP connect to peer at address, and arm its timeout. On ST_IO, the caller
+ * must close c. */
 CHECKED enum status conn_connect(struct net_conn *c, struct net_peer *peer,
                                  const union address *address);
-/* What the listeners tell. */
+/* Listener callback: start the handshake on an accepted socket. arg is the struct net. Takes
+ * ownership of fd if it returns ST_OK. */
 CHECKED enum status conn_came(void *arg, int fd, const union address *from);
+
+/* Listener callback: close the connection whose slot the connection limiter has selected for
+ * eviction. */
 void conn_leave(void *arg, struct place *place);
+
+/* Listener callback: report a connection that the connection limiter rejected. arg is the struct
+ * net. */
 void conn_refused(void *arg, const union address *from);
+
+/* Close a connection and report the lost link or failed attempt with the given reason. c is freed
+ * in libuv's close callback; until then, further calls do nothing. */
 void conn_close(struct net_conn *c, const char *why);
+
+/* Change the state of c, asserting that the transition is valid, and update its connection limiter
+ * slot. */
 void conn_move(struct net_conn *c, enum conn_state next);
+
+/* Process the timeouts and keep-alives of c, which may close it. Returns the next deadline in
+ * milliseconds, or INT64_MAX if there is none. */
 int64_t conn_tick(struct net_conn *c, int64_t now_ms);
 
-/* handshake.c */
-/* Bytes while the handshake goes on. */
+/* Buffer bytes received during the distribution handshake and process all complete packets. May
+ * establish the link or close c. */
 void hello_read(struct net_conn *c, const uint8_t *bytes, size_t len);
+
+/* Start the distribution handshake on a newly connected outgoing socket, and arm its timeout. */
 void hello_connected(struct net_conn *c);
-/* A rival's old link did, or did not, give a sign of life. */
+/* Resolve a connection that claims the name of an already connected member. It is rejected as a
+ * duplicate if the old link has received data since, and accepted if that link closes or stays idle
+ * until the deadline. Returns the deadline while undecided, otherwise INT64_MAX. */
 int64_t hello_rival_tick(struct net_conn *c, int64_t now_ms);
 
-/* link.c */
+/* Initialize framing, flow control and services on c from the flags negotiated in the handshake.
+ * Fails only if memory runs out. */
 CHECKED enum status link_begin(struct net_conn *c);
+
+/* Release the link buffers and services of c. Does not close the socket. */
 void link_close(struct net_conn *c);
+
+/* Decode bytes received on an established link and dispatch each complete message. Closes c on a
+ * protocol error. */
 void link_read(struct net_conn *c, const uint8_t *bytes, size_t len);
+
+/* Write as much queued output as the socket and the send window allow. Closes c on a write
+ * error. */
 void link_flush(struct net_conn *c);
+
+/* Schedule the queued output of c to be written in this loop iteration, or write it now if it has
+ * reached NET_FLUSH_BYTES. */
 void link_dirty(struct net_conn *c);
+
+/* Send a keep-alive if one is due, retry blocked output and enforce the idle timeout. Returns the
+ * next deadline in milliseconds, or INT64_MAX if the link was closed. */
 int64_t link_tick(struct net_conn *c, int64_t now_ms);
+
+/* Encode a distribution message and queue it on c at normal priority. Fails if the message is too
+ * large, the queue is full or memory runs out. */
 CHECKED enum status link_send_message(struct net_conn *c, const struct message *m);
 
-/* liveness.c */
-/* This link is up: a new life line belongs to it, older ones to nobody. */
+/* Open the liveness connection for a newly established link, which detects when the peer's process
+ * exits. Does nothing unless this node initiated the link and the peer is a member. */
 void life_open(struct net_conn *link);
-/* Of this member: no longer wanted. */
+/* Close all liveness connections to p, including those that are still connecting. */
 void life_drop(struct net_peer *p);
+
+/* Send the authentication packet on a newly connected liveness connection. Closes c if the write
+ * fails or its link is no longer current. */
 void life_connected(struct net_conn *c);
-/* True: a caller's first packet says that it is a life line, and was dealt with. */
+/* Check whether the first packet of an incoming connection identifies it as a liveness connection.
+ * If so, attach it to its link, or close it if it is invalid, and return true. */
 bool life_accept(struct net_conn *c, const uint8_t *packet, size_t len);
-/* It ended: tell it when no process holds its other end. */
+/* Close a liveness connection after any read event. If the peer sent a FIN, its process has exited,
+ * which is reported to net_ops.on_member_dead. */
 void life_over(struct net_conn *c);
-/* Close the socket as a living process does, unless this one ends. */
+/* Close the socket of a liveness connection with a TCP reset, because the peer interprets a FIN as
+ * process exit. During net_close(), send a FIN instead. */
 void life_close(struct net_conn *c, uv_close_cb closed_cb);
 
-/* rpc.c */
-/* The link is up: send what waits for it. */
+/* Send the requests that were waiting for the link to p to be established. */
 void net_requests_up(struct net_peer *p);
-/* The link is gone, or could not be made: they fail. conn NULL: those not sent yet. */
+/* Fail the requests to p that were sent on conn, after that link is lost. If conn is NULL, fail the
+ * unsent requests instead, after a failed connection attempt. */
 void net_requests_down(struct net_peer *p, const struct net_conn *conn, const char *why);
+
+/* Complete the ping or RPC with the given ID by passing result to its callback. Unknown IDs are
+ * ignored. */
 void net_requests_answer(struct net *n, uint64_t id, const struct term *result);
+
+/* Time out expired requests and EPMD queries. Returns the next deadline in milliseconds, or
+ * INT64_MAX if there is none. */
 int64_t net_requests_tick(struct net *n, int64_t now_ms);
+
+/* Fail all pending requests and EPMD queries at shutdown. */
 void net_requests_close(struct net *n);
-/* NULL: no memory. To be freed, unless it was started. */
+/* Allocate an outgoing request with the callback argument arg, or return NULL if out of memory. The
+ * caller must free it with net_request_free() unless net_request_start() succeeds. */
 struct net_request *request_new(struct net *n, void *arg);
+
+/* Free a request that is not queued, without invoking its callback. q may be NULL. */
 void request_free(struct net_request *q);
-/* Queue it; the caller has set its callback and call. Takes it on success. */
+/* Send q to node, or queue it until the link is established. The caller must have set its callback
+ * and call. Takes ownership of q on success. */
 CHECKED enum status request_start(struct net *n, const char *node, int64_t timeout_ms,
                                   struct net_request *q);
-/* NULL: there is none that was sent. */
+/* Return the pending request with the given ID, or NULL if there is none or it has not been sent
+ * yet. */
 struct net_request *request_find(struct net *n, uint64_t id);
-/* Tell it, and free it; a process that still runs is killed. */
+/* Invoke the request's callback with result, or with NULL and the failure reason, and free the
+ * request. Kills its remote process if that is still running. */
 void request_end(struct net *n, struct net_request *q, const struct term *result, const char *why);
 
-/* process.c */
+/* Build the message that spawns the remote process of request q, allocating from a. call is the
+ * decoded q->call. */
 struct message process_message(const struct net_request *q, const struct net_conn *c,
                                struct arena *a, const struct term *call);
-/* Kill it where its pid is known. */
+/* Kill the remote process spawned by q. Does nothing if its pid is not known yet or the link is
+ * down. */
 void process_kill(const struct net_request *q);
-/* What it tells. */
+/* Handle an event of a process started with net_spawn(): it was spawned, sent a message or
+ * exited. */
 void net_process_heard(struct net *n, const struct service_result *r);
 
 #endif

@@ -1,9 +1,9 @@
-/* A connection that is up: messages in and out, ticks, silence. See internal.h.
+/* Established links: message I/O, keep-alives and idle timeouts. See internal.h.
  *
- * What is queued during one turn of the loop is written at its end (in link_flush(), called
- * before and after the loop waits), all that fits in one writev. What the kernel does not take
- * at once stays in our queues, so that urgent messages can still overtake it; of the rest only
- * one small batch is given to libuv, to learn when the socket takes more. */
+ * Output queued during a loop iteration is batched into one writev where possible, by link_flush(),
+ * which runs before and after the loop polls. Data that the kernel does not accept stays in our
+ * queues, so that urgent messages can still overtake it. Only one small batch is passed to libuv,
+ * to learn when the socket is writable again. */
 #include <assert.h>
 #include <string.h>
 
@@ -12,8 +12,8 @@
 #include "erlang/term/term.h"
 #include "net/socket.h"
 
-/* Ticks: a member's link several times within its silence, a foreign one each quarter of
- * net_ticktime. */
+/* Return the keep-alive interval: a quarter of the idle timeout for a member (at least 10 ms), or a
+ * quarter of net_ticktime for other nodes. */
 static int64_t tick_ms(const struct net_conn *c)
 {
 	const struct net_config *config = &c->net->config;
@@ -45,7 +45,7 @@ enum status link_begin(struct net_conn *c)
 	return buf_status(&c->member_head);
 }
 
-/* Also of a connection that never was up. */
+/* Also safe for a connection that never completed the handshake. */
 void link_close(struct net_conn *c)
 {
 	link_in_close(&c->in);
@@ -80,7 +80,7 @@ static void link_written(uv_write_t *req, int status)
 	link_flush(c);
 }
 
-/* libuv only reads from what it writes, but its type does not say so. */
+/* Cast away const: libuv does not modify write buffers, but uv_buf_t has no const variant. */
 static uv_buf_t chunk_buf(const struct link_chunk *chunk)
 {
 	union {
@@ -91,7 +91,8 @@ static uv_buf_t chunk_buf(const struct link_chunk *chunk)
 	return uv_buf_init(base.to, (unsigned)chunk->len);
 }
 
-/* The kernel is full: leave it what is begun, or one message, and wait for the callback. */
+/* The socket buffer is full. Pass libuv a small batch, starting with any partially written message,
+ * and resume in the write callback. */
 static void link_wait(struct net_conn *c)
 {
 	const struct link_chunk *chunks;
@@ -100,7 +101,7 @@ static void link_wait(struct net_conn *c)
 	size_t bytes = 0;
 	unsigned i = 0;
 
-	/* Two chunks at least: the head of a fragment and its slice belong together. */
+	/* Take at least two chunks, to keep a fragment's header and payload together. */
 	while (i < n && (i < 2 || bytes + chunks[i].len <= LINK_FRAGMENT)) {
 		bufs[i] = chunk_buf(&chunks[i]);
 		bytes += chunks[i].len;
@@ -116,7 +117,8 @@ static void link_wait(struct net_conn *c)
 	}
 }
 
-/* One writev. ST_AGAIN: the kernel took less than all. */
+/* Write the chunks with one non-blocking writev. Returns ST_AGAIN after a short write, or ST_CLOSED
+ * if an error closed the connection. */
 static enum status link_write(struct net_conn *c, const struct link_chunk *chunks, size_t n)
 {
 	uv_buf_t bufs[LINK_CHUNKS_MAX];
@@ -141,7 +143,7 @@ static enum status link_write(struct net_conn *c, const struct link_chunk *chunk
 	return rc >= 0 && (size_t)rc == bytes ? ST_OK : ST_AGAIN;
 }
 
-/* What is not urgent waits here while enough of it is on its way in the network. */
+/* Apply flow control: hold back non-urgent output while the send window is full. */
 static void link_bound(struct net_conn *c)
 {
 	struct link_path path;
@@ -228,7 +230,8 @@ static void link_call(struct net_conn *c, const struct service_result *r)
 		n->ops.call(n->ops.arg, &call);
 }
 
-/* A message for the services: everything but the payloads of members. */
+/* Decode a message and pass it to the Erlang services, which handle everything except cluster
+ * payloads. */
 static enum status link_serve(struct net_conn *c, struct arena *a, const struct link_body *body)
 {
 	struct service_result result;
@@ -309,7 +312,7 @@ void link_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 		if (item == LINK_MESSAGE)
 			link_message(c, body);
 		if (c->state != CONN_UP)
-			return; /* closed by what the message led to */
+			return; /* the message handler closed the connection */
 	}
 	if (st == ST_AGAIN)
 		st = link_in_end(&c->in);
@@ -317,8 +320,8 @@ void link_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 		link_misbehaved(c, st);
 }
 
-/* Small messages pass, and all behind a large one waits: the silence that follows looks like a cut.
- */
+/* Detect a path MTU black hole and report it once. Small packets get through, but a lost large one
+ * blocks all later data, which would otherwise look like a partition. */
 static void look_for_large_losses(struct net_conn *c)
 {
 	const struct net_ops *ops = &c->net->ops;
@@ -341,7 +344,8 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms)
 
 	look_for_large_losses(c);
 	if (now_ms >= silent_at && !c->suspect) {
-		/* Perhaps this process slept: bytes may be waiting in the socket. One more look. */
+		/* This process may have stalled while data arrived. Poll the socket once more
+		 * before closing it. */
 		c->suspect = true;
 		return now_ms + 1;
 	}

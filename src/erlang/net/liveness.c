@@ -1,12 +1,14 @@
-/* Life lines: a silent connection beside each member's link, whose only purpose is its end.
+/* Liveness connections: an idle TCP connection next to each member's link, used only to detect that
+ * the peer's process has exited.
  *
- * A kernel ends the connections of a dead process, in good order where that has read everything.
- * On a busy link something is always unread, and its end is a reset, as it may come from anybody.
- * On a life line nobody says a word, so its end tells the truth: a FIN comes when no process
- * there holds it any more. Therefore a living process ends life lines with a reset.
+ * The kernel closes the sockets of an exited process with a FIN if they have no unread data, and
+ * with a reset otherwise. A busy link always has unread data, and a reset proves nothing because it
+ * can have other sources. A liveness connection carries no data, so a FIN reliably means that no
+ * process holds its remote end. A running process must therefore close liveness connections with a
+ * reset.
  *
- * Who made the link makes its life line, to the same port, with a digest that only the two ends of
- * this very link can know as its first and last word. */
+ * The node that initiated the link opens the liveness connection, to the same port. It sends a
+ * single packet with a digest that only the two ends of that link can compute. */
 #include <assert.h>
 #include <openssl/crypto.h>
 #include <string.h>
@@ -16,7 +18,8 @@
 
 enum { LIFE_TAG = 'l', DIGEST_LEN = 16, LIFE_PACKET = 1 + DIGEST_LEN };
 
-/* Both sides know both challenges of the link, and the cookie. */
+/* Compute the digest that authenticates a liveness connection from the cookie and the link's two
+ * handshake challenges, which both sides know. */
 static bool digest_of(const struct net_conn *link, uint8_t ret[DIGEST_LEN])
 {
 	const struct handshake *h = &link->handshake;
@@ -30,7 +33,7 @@ static void life_up(struct net_conn *c, const struct net_conn *link)
 
 	c->epoch = link->epoch;
 	conn_move(c, CONN_LIFE);
-	/* A firewall that forgets silent connections would swallow the end of this one. */
+	/* Without TCP keep-alive, a firewall could expire the idle connection and drop its FIN. */
 	(void)uv_tcp_keepalive(&c->tcp, 1, NET_LIFE_PROBE_S);
 	if (n->ops.member_life != NULL)
 		n->ops.member_life(n->ops.arg, c->peer->name, c->epoch, address_end(&c->own),
@@ -76,7 +79,7 @@ void life_connected(struct net_conn *c)
 		life_up(c, link);
 }
 
-/* The member's link that this digest belongs to; NULL: none. */
+/* Return the incoming member link that matches the received digest, or NULL if there is none. */
 static const struct net_conn *link_of(const struct net *n, const uint8_t *theirs)
 {
 	uint8_t digest[DIGEST_LEN];
@@ -93,7 +96,8 @@ static const struct net_conn *link_of(const struct net *n, const uint8_t *theirs
 	return NULL;
 }
 
-/* A link gets one; who repeats its first packet has only listened. */
+/* Return true if link already has a liveness connection. Only one is allowed, so that an
+ * eavesdropper cannot replay the digest. */
 static bool has_life(const struct net_conn *link)
 {
 	const struct net *n = link->net;
@@ -146,5 +150,5 @@ void life_close(struct net_conn *c, uv_close_cb closed_cb)
 		return;
 	}
 	rc = uv_tcp_close_reset(&c->tcp, closed_cb);
-	assert(rc == 0); /* it is open, and was never shut down in one direction */
+	assert(rc == 0); /* the socket is open and was never half-closed */
 }

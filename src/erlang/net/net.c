@@ -1,4 +1,5 @@
-/* Opening, closing and asking the net; its one timer. See net.h and internal.h. */
+/* Startup, shutdown, status queries and the shared timer of the Erlang distribution transport. See
+ * net.h and internal.h. */
 #include "erlang/net/net.h"
 
 #include <assert.h>
@@ -136,7 +137,7 @@ static enum status config_check(const struct net_config *config, const char **wh
 	return ST_OK;
 }
 
-/* The first free port of the range: "a busy port: next one". */
+/* Listen on the first free port between listen_min and listen_max. */
 static enum status listen_in_range(const struct net_config *config, int *ret_fd, uint16_t *ret_port,
                                    const char **why)
 {
@@ -176,7 +177,7 @@ static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_con
 	snprintf(n->alive, sizeof n->alive, "%.*s", (int)strcspn(config->name, "@"), config->name);
 	net_socket_random(&n->creation, sizeof n->creation);
 	net_socket_random(&n->jitter, sizeof n->jitter);
-	/* 0 to 3 are the creations of nodes from before version 6. */
+	/* Creations 0 to 3 belong to nodes that predate protocol version 6. */
 	n->creation = n->creation < 4 ? 4 : n->creation;
 	n->timer_at_ms = INT64_MAX;
 	queue_init(&n->peers);
@@ -186,7 +187,7 @@ static void net_init(struct net *n, struct uv_loop_s *loop, const struct net_con
 	queue_init(&n->names);
 }
 
-/* libuv calls that cannot fail with arguments of ours. */
+/* Assert the success of a libuv call that cannot fail with valid arguments. */
 static void must(int rc)
 {
 	assert(rc == 0);
@@ -205,7 +206,7 @@ static void net_start_handles(struct net *n)
 	n->handles += 3;
 }
 
-/* Takes the socket on success. */
+/* Start accepting connections on the listening socket fd. Takes ownership of fd on success. */
 static enum status net_start_listener(struct net *n, int fd)
 {
 	const struct listener_ops ops = {
@@ -219,7 +220,7 @@ static enum status net_start_listener(struct net *n, int fd)
 	return st;
 }
 
-/* The distribution's port, and the places behind it. */
+/* Open the distribution port and create its connection limiter. */
 static enum status net_start_listening(struct net *n, const char **why)
 {
 	const unsigned strangers = listener_places(DIST_STRANGERS_MAX, LISTENER_STRANGERS);
@@ -261,7 +262,8 @@ static void net_start_loopback(struct net *n, const char *loopback)
 	}
 }
 
-/* RB-008's manual check comes over loopback, whatever interface the distribution is bound to. */
+/* Also listen on loopback if the distribution is bound to another interface, because the manual
+ * check in runbook RB-008 connects there. */
 static void net_start_loopbacks(struct net *n)
 {
 	union address interface;
@@ -314,8 +316,8 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 		net_start_loopbacks(n);
 	}
 	net_start_handles(n);
-	/* From here on nothing fails: a member or a registration that could not be begun for
-	 * want of memory is what the caller sees as missing. */
+	/* Errors from here on are not fatal. If memory runs out, the member or the EPMD
+	 * registration is simply missing. */
 	for (size_t i = 0; i < config->n_members; i++) {
 		if (net_member_add(n, config->members[i]) != ST_OK)
 			net_trace(n, "member %s cannot be added", config->members[i]);
@@ -444,7 +446,8 @@ enum status net_member_add(struct net *n, const char *node)
 	p->member = true;
 	dial_alive(&p->dial, net_now(n));
 	net_wake_at(n, net_now(n));
-	/* A link that it had as a foreign node begins anew as a member's. */
+	/* Close any link the node had as a non-member, so that it is reestablished as a member
+	 * link. */
 	if (p->up != NULL)
 		conn_close(p->up, "became a member");
 	return ST_OK;

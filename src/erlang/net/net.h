@@ -1,10 +1,11 @@
-/* All traffic between Erlang nodes on one libuv loop: EPMD, listening, connecting, links.
+/* Erlang distribution transport on one libuv loop: EPMD, listeners, outgoing connections and links.
  *
- * No decisions of the cluster are taken here: this module turns sockets into the events of
- * dist/ and carries out what that module returns. Members (named in net_config) are connected
- * for ever with jittered backoff from 50 ms; foreign nodes (real Erlang, tools) only answered.
+ * This module performs the socket I/O for the state machines in dist/ and makes no cluster
+ * decisions. Members, listed in net_config, are reconnected indefinitely with jittered backoff
+ * starting at 50 ms. Foreign nodes (non-members, such as Erlang/OTP nodes and command-line clients)
+ * are served but not kept connected.
  *
- * One link per pair. Each authenticated connection to a member has an epoch that grows. */
+ * There is one link per pair of nodes. Each new link has a higher epoch than the previous one. */
 #ifndef ERLANG_NET_NET_H
 #define ERLANG_NET_NET_H
 
@@ -22,30 +23,33 @@ struct arena;
 
 enum { NET_MEMBERS_MAX = 16, NET_NAME_MAX = 256, NET_COOKIE_MAX = 256 };
 
+/* Send priority of a message to a cluster member, from highest to lowest. */
 enum net_class { NET_URGENT, NET_NORMAL, NET_BULK, NET_CLASSES };
 
+/* Settings of the Erlang distribution transport. net_open() copies them. */
 struct net_config {
-	char name[NET_NAME_MAX]; /* erlmcp@host */
-	bool short_names;        /* -sname */
+	char name[NET_NAME_MAX]; /* local node name, e.g. erlmcp@host */
+	bool short_names;        /* use short host names, like erl -sname */
 	char cookie[NET_COOKIE_MAX];
-	char members[NET_MEMBERS_MAX][NET_NAME_MAX]; /* expected members without self */
+	char members[NET_MEMBERS_MAX][NET_NAME_MAX]; /* names of the other members */
 	size_t n_members;
-	char interface[64];  /* address to listen on; "" = all (inet_dist_use_interface) */
-	uint16_t listen_min; /* 9100 */
-	uint16_t listen_max; /* 9105 */
-	uint16_t epmd_port;  /* 4369 */
-	unsigned ticktime_s; /* net_ticktime, governs foreign nodes */
+	char interface[64];  /* listen address (inet_dist_use_interface); "" for all */
+	uint16_t listen_min; /* first port of the listen range, normally 9100 */
+	uint16_t listen_max; /* last port of the listen range, normally 9105 */
+	uint16_t epmd_port;  /* normally 4369 */
+	unsigned ticktime_s; /* net_ticktime: idle timeout for non-member nodes */
 	unsigned
-	    member_silence_ms; /* a member's link silent for this long is closed and redialled */
-	bool listen;           /* false: a tool that only connects */
-	bool epmd;             /* register with, or serve, EPMD */
+	    member_silence_ms; /* reconnect a member's link after this long without input */
+	bool listen;           /* accept connections; false for a client */
+	bool epmd;             /* register with EPMD, or act as EPMD */
 };
 
-/* A call of a foreign node or a tool: module:function(args). Answer it exactly once with
- * net_call_reply() or net_call_fail(); either may come later, and after the caller is gone. */
+/* An incoming call of module:function(args) from an Erlang node or command-line client. Complete it
+ * exactly once with net_call_reply() or net_call_fail(). That may happen later, even after the
+ * caller has disconnected. */
 struct net_call {
-	const char *from;  /* calling node, */
-	uint32_t creation; /* ... in this life of it */
+	const char *from;  /* name of the calling node */
+	uint32_t creation; /* its creation, which changes on restart */
 	const char *module;
 	const char *function;
 	const struct term *args;         /* a proper list */
@@ -53,136 +57,184 @@ struct net_call {
 	uint64_t id;
 };
 
-/* What stands between this node and a member: net_ops.waiting says one of these, or another line.
- */
+/* Reasons passed to net_ops.on_connect_status that callers may compare against. Other strings are
+ * possible. */
 #define NET_NAME_UNKNOWN    "its host name has no address"
 #define NET_NAME_UNANSWERED "no name server answers for its host name"
 #define NET_NAME_KNOWN      "its host name has an address now"
 #define NET_NOT_REGISTERED  "EPMD of its host does not know it"
 #define NET_UNANSWERED      "no answer in time"
 
+/* Event callbacks of the Erlang distribution transport. They run on its event loop and receive arg
+ * as their first argument. */
 struct net_ops {
 	void *arg;
 	void (*member_up)(void *arg, const char *node, uint64_t epoch);
 	void (*member_down)(void *arg, const char *node, uint64_t epoch, const char *why);
-	/* A life line runs beside that link (liveness.c), between these ends as this system names
-	 * them: address_end(). May be NULL. */
+	/* A liveness connection (liveness.c) was established for the link with this epoch. The last
+	 * two arguments are its local and remote endpoints as this host sees them, encoded by
+	 * address_end(). May be NULL. */
 	void (*member_life)(void *arg, const char *node, uint64_t epoch, uint64_t own,
 	                    uint64_t other);
-	/* The system at its other end has ended it in good order, perhaps after member_down: no
-	 * process there holds it any more. May be NULL. */
+	/* The member's process has exited: its kernel closed the liveness connection with a FIN.
+	 * This can follow on_member_down. May be NULL. */
 	void (*member_dead)(void *arg, const char *node, uint64_t epoch);
-	/* Payload that the member's net_send() was given. Borrowed during the call. */
+	/* A payload that a member sent with net_send() has arrived. bytes is valid only during the
+	 * callback. */
 	void (*member_message)(void *arg, const char *node, uint64_t epoch, const uint8_t *bytes,
 	                       size_t len);
-	/* A node that is no member here sent what only members send: it takes us for one. May be
-	 * NULL. Must not change the members during the call. */
+	/* A non-member sent a cluster message, so it considers this node part of its cluster. The
+	 * callback must not add or remove members. May be NULL. */
 	void (*member_stranger)(void *arg, const char *node, const uint8_t *bytes, size_t len);
 	void (*call)(void *arg, const struct net_call *call);
+	/* A non-member node connected (up is true) or disconnected. */
 	void (*foreign)(void *arg, const char *node, bool up, const char *why);
-	/* A peer was refused: wrong cookie, garbage, duplicate name, foreign protocol. One line.
-	 * Not all are told: net/log_throttle.h. */
+	/* A connection was rejected, for example for a wrong cookie, malformed data, a duplicate
+	 * name or an unknown protocol. The reason is one line. Reports are rate limited
+	 * (net/log_throttle.h). */
 	void (*refused)(void *arg, const char *node, const char *address, const char *why);
 	void (*trace)(void *arg, const char *text);
-	/* Packets of this size do not arrive there, smaller ones do. Once a connection; may be
-	 * NULL. */
+	/* Packets of the given size do not reach the node, although smaller ones do. Called at most
+	 * once per connection. May be NULL. */
 	void (*large_lost)(void *arg, const char *node, unsigned bytes);
-	/* A member was reached and refuses this node, or we it; told each time. May be NULL. */
+	/* A member is reachable, but one side rejected the handshake. Called for every such
+	 * attempt. May be NULL. */
 	void (*member_refused)(void *arg, const char *node, enum node_refusal why);
-	/* A member is still not reached: told now and then, ever more seldom. May be NULL. */
+	/* A member is still unreachable, for the given reason. Called at increasing intervals. May
+	 * be NULL. */
 	void (*waiting)(void *arg, const char *node, const char *why);
 };
 
-/* Start listening (and EPMD). ST_IO / ST_EXISTS with *why naming the port, the rule and the
- * remedy (static or until close). Has SIGPIPE ignored in the whole process. */
+/* Create the Erlang distribution transport on loop: listen and register with EPMD if configured,
+ * and start connecting to the members. Ignores SIGPIPE for the whole process.
+ *
+ * On failure, such as ST_EXISTS if all ports are in use, *reason is a static message that describes
+ * the cause and the fix. */
 CHECKED enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
                              const struct net_ops *ops, struct net **ret, const char **why);
-/* Only when this process answers nobody any more: to members this is its death. */
+/* Close the transport asynchronously and invoke closed_cb when done. Members interpret this as the
+ * exit of the process, so call it only after the node has stopped serving requests. */
 void net_close(struct net *n, void (*closed_cb)(void *arg), void *arg);
+
+/* Free the transport after net_close() has completed. n may be NULL. */
 void net_free(struct net *n);
 
-/* Port the distribution listens on. */
+/* Return the TCP port on which the node accepts Erlang distribution connections. */
 uint16_t net_port(const struct net *n);
 
-/* Queue bytes for a member. Copies. ST_CLOSED: no link. ST_BUSY: its queue is full (the class's
- * limit); nothing was queued. Urgent goes ahead of normal, normal ahead of bulk; a bulk message
- * is cut into fragments and never delays the others by more than one of them. */
+/* Queue a copy of bytes for a member. Messages are sent in priority order. Bulk messages are
+ * fragmented, so they delay the others by at most one fragment.
+ *
+ * Returns ST_CLOSED if there is no link, ST_BUSY if the queue for this priority is full, or
+ * ST_LIMIT if the message is too large. Nothing is queued on failure. */
 CHECKED enum status net_send(struct net *n, const char *node, enum net_class klass,
                              const uint8_t *bytes, size_t len);
 
-/* Bytes of this class that are queued for a member: the system has not taken them yet. */
+/* Return the number of bytes queued for a member at the given priority and not yet written to the
+ * socket, or 0 if there is no link. */
 size_t net_backlog(struct net *n, const char *node, enum net_class klass);
 
-/* Send what was queued, at once; without it, it leaves before the loop waits. */
+/* Write the queued output of all links now. Otherwise, it is written before the event loop next
+ * polls. */
 void net_flush(struct net *n);
 
-/* Add or forget a member to be kept connected. */
+/* Add node to the members that are kept connected. Returns ST_INVALID if the name is malformed or
+ * is this node's own, ST_LIMIT if there are too many peers, or ST_NOMEM. */
 CHECKED enum status net_member_add(struct net *n, const char *node);
+
+/* Close the connections to a member and stop reconnecting. Does nothing if node is not a member. */
 void net_member_remove(struct net *n, const char *node);
 
-/* net_adm:ping/1: cb gets pong = true or false; at most 5 s, members from their link's state
- * plus one round trip. */
+/* Completion callback of net_ping(). pong is true if the node replied. */
 typedef void (*net_ping_cb)(void *arg, bool pong);
+
+/* Ping a node, like net_adm:ping/1. cb is invoked once within 5 s, possibly before this returns. A
+ * ping to a member fails immediately if its link is down, and otherwise takes one round trip. */
 void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg);
 
-/* Call a function on another node (rpc:call over rex). cb gets the result term or NULL and why. */
+/* Completion callback of net_rpc(). result is valid only during the callback. On failure, it is
+ * NULL and the last argument describes the error. */
 typedef void (*net_rpc_cb)(void *arg, const struct term *result, const char *why);
+
+/* Call module:function(args) on a node through its rex server, like rpc:call/5, connecting first if
+ * necessary. cb is invoked once, possibly before this returns. */
 void net_rpc(struct net *n, const char *node, const char *module, const char *function,
              const struct term *args, unsigned timeout_ms, net_rpc_cb cb, void *arg);
 
-/* A process of ours at another node, which runs one function. It is linked to this node, so it ends
- * with the connection. */
+/* Describes a process for net_spawn() to start on a remote Erlang node. The process runs one
+ * function and is linked to this node, so it exits if the connection is lost. */
 struct net_function {
 	const char *module;
 	const char *function;
 	const struct term *args;         /* a proper list */
-	const struct term *group_leader; /* a pid of that node: where its output goes */
-	bool hears;          /* one more argument: the pid at which we hear what it says */
-	unsigned timeout_ms; /* then it is killed */
+	const struct term *group_leader; /* remote pid that receives the process's output */
+	bool hears;          /* append an argument: a pid whose messages go to on_message */
+	unsigned timeout_ms; /* the process is killed after this time */
 };
+
+/* Callbacks for a remote Erlang process started with net_spawn(). */
 struct net_process_ops {
 	void *arg;
 	void (*said)(void *arg, const struct term *message);
-	/* Its end, once, and not after net_kill(). klass: NULL: it returned value; error, exit or
-	 * throw: because of value. why: not NULL: nobody knows, for this reason. */
+	/* Called once when the process ends, but not after net_kill(). If the last argument is not
+	 * NULL, it explains why the outcome is unknown. Otherwise, klass is NULL and value is the
+	 * return value, or klass is "error", "exit" or "throw" and value is the exception
+	 * reason. */
 	void (*ended)(void *arg, const char *klass, const struct term *value, const char *why);
 };
-/* ST_INVALID, ST_LIMIT, ST_NOMEM, ST_BUSY, ST_CLOSED: nothing happens. Copies. */
+/* Start a process on a remote Erlang node and store an ID for net_kill() in *ret_id. The arguments
+ * are copied. On failure (ST_INVALID, ST_LIMIT, ST_NOMEM, ST_BUSY or ST_CLOSED), nothing is started
+ * and no callback is invoked. */
 CHECKED enum status net_spawn(struct net *n, const char *node, const struct net_function *f,
                               const struct net_process_ops *ops, uint64_t *ret_id);
+
+/* Kill a remote process started with net_spawn(). Its callbacks are not invoked again. Unknown IDs
+ * are ignored. */
 void net_kill(struct net *n, uint64_t id);
 
-/* net_adm:names/0,1: the names EPMD on host knows. cb: names "name\0" pairs; NULL: no answer. */
+/* A node registered with EPMD: its name without the host, and its distribution port. */
 struct net_name {
 	char name[NET_NAME_MAX];
 	uint16_t port;
 };
 typedef void (*net_names_cb)(void *arg, const struct net_name *names, size_t n, const char *why);
+
+/* List the nodes registered with EPMD on host, like net_adm:names/1. cb is invoked once, with
+ * entries that are valid only during the callback, or with NULL and an error message. */
 void net_names(struct net *n, const char *host, net_names_cb cb, void *arg);
 
+/* Complete an incoming call (struct net_call) by sending its return value. Returns ST_NOT_FOUND if
+ * the call is unknown or the caller has disconnected. */
 CHECKED enum status net_call_reply(struct net *n, uint64_t call_id, const struct term *result);
-/* Class is one of the atoms error, exit, throw; reason any term. */
+/* Complete an incoming call (struct net_call) with an Erlang exception. klass is "error", "exit" or
+ * "throw", and reason is any term. Returns ST_NOT_FOUND if the call is unknown or the caller has
+ * disconnected. */
 CHECKED enum status net_call_fail(struct net *n, uint64_t call_id, const char *klass,
                                   const struct term *reason);
 
-/* Connections that were refused so far, those included that ops.refused() was not told of. */
+/* Return the total number of rejected connections, including those whose reports were suppressed by
+ * rate limiting. */
 uint64_t net_refusals(const struct net *n);
 
-/* Connected foreign (hidden to nodes()) nodes, for nodes(hidden) and nodes(connected). */
+/* Store the names of up to cap connected non-member nodes in ret and return their count. These
+ * nodes appear in nodes(hidden) and nodes(connected), but not in nodes(). */
 size_t net_foreign(const struct net *n, char ret[][NET_NAME_MAX], size_t cap);
 
-/* Per-link figures for status and metrics. */
+/* State and statistics of the link to one peer, for status output and metrics. */
 struct net_link_status {
 	char node[NET_NAME_MAX];
 	bool up;
 	bool member;
 	uint64_t epoch;
 	uint64_t reconnects;
-	uint64_t bytes_in; /* of all its connections */
+	uint64_t bytes_in; /* total over the current and all earlier links */
 	uint64_t bytes_out;
 	size_t queued;
 	char address[64];
 };
+
+/* Store the link status of the members and of connected non-members in ret, up to cap entries.
+ * Returns the number of entries. */
 size_t net_links(const struct net *n, struct net_link_status *ret, size_t cap);
 
 #endif

@@ -1,9 +1,10 @@
-/* One other node, and the attempts to reach it; see internal.h.
+/* Per-peer state and outbound connection attempts; see internal.h.
  *
- *     resolve its host ──► ask its EPMD for the port ──► connect, handshake ──► up
- * Each step has its own short deadline; any failure waits for erlang/dist/backoff.h and begins
- * again with the name, because its address may have changed. Members for ever, foreign nodes only
- * as long as somebody waits for them. */
+ *     resolve the host ──► query EPMD for the port ──► connect, handshake ──► up
+ *
+ * Each step has its own short timeout. After a failure, the attempt backs off
+ * (erlang/dist/backoff.h) and restarts from name resolution, because the address may have changed.
+ * Cluster members are retried indefinitely, other nodes only while requests to them are pending. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,7 +59,7 @@ void peer_free(struct net_peer *p)
 	free(p);
 }
 
-/* Whether any connection, also one that is only being made, is with this peer. */
+/* Return whether the peer has any connection, including one that is still being established. */
 static bool peer_in_use(const struct net_peer *p)
 {
 	struct queue *pos;
@@ -109,8 +110,8 @@ void peer_attempt_drop(struct net_peer *p)
 		conn_close(conn, "given up for another connection");
 }
 
-/* After 16 failures in a row, which is some seconds, then 64, 256, 1024, and each 4096, which is
- * some ten minutes. */
+/* Throttle reports of consecutive connection failures. Report the 16th (after a few seconds), 64th,
+ * 256th and 1024th, and then every 4096th (about every ten minutes). */
 static bool is_worth_telling(unsigned failures)
 {
 	return failures == 16 || failures == 64 || failures == 256 || failures == 1024 ||
@@ -134,7 +135,7 @@ void peer_attempt_failed(struct net_peer *p, const char *why)
 	}
 }
 
-/* The next attempt begins at once, and with that address. */
+/* Try the peer's next address without backing off, or fail the attempt if no address is left. */
 void peer_attempt_missed(struct net_peer *p, const char *why)
 {
 	const unsigned next = p->turn + 1;
@@ -160,7 +161,8 @@ void peer_attempt_reached(struct net_peer *p, int64_t took_ms)
 	p->turn = 0;
 }
 
-/* How far away the first one is, is known. */
+/* The measured connect time applies only to the first address; the others use the default
+ * timeout. */
 int64_t peer_patience(const struct net_peer *p)
 {
 	return dial_patience(p->turn == 0 ? p->connect_ms : -1);
@@ -203,8 +205,8 @@ static void attempt_answered(void *arg, const uint8_t *bytes, size_t len, const 
 		attempt_connect(p, node.port);
 }
 
-/* Ask the EPMD of its host, every time: a restarted node may listen elsewhere. Where nodes do
- * without it they all have the same port. */
+/* Query EPMD on the peer's host for its port. The result is not cached, because a restarted node
+ * may listen on a different port. When EPMD is disabled, all nodes use the same port. */
 static void attempt_ask(struct net_peer *p)
 {
 	struct epmd_request request = {.type = EPMD_PORT2};
@@ -226,7 +228,8 @@ static void attempt_ask(struct net_peer *p)
 		peer_attempt_missed(p, "no connection to EPMD");
 }
 
-/* Who answered last comes first: a kind that is dead is not tried at each attempt. */
+/* Store the peer's resolved addresses, with the one that last worked first, so that a broken
+ * address family does not delay every attempt. */
 static void addresses_take(struct net_peer *p, const struct address_list *found)
 {
 	const union address last = p->addresses.at[0];
@@ -241,7 +244,7 @@ static void addresses_take(struct net_peer *p, const struct address_list *found)
 	}
 }
 
-/* Who read that it has none reads this, too. */
+/* Report that the peer's host name resolves again, if a resolution failure was reported earlier. */
 static void tell_known_again(struct net_peer *p, bool known)
 {
 	const struct net_ops *ops = &p->net->ops;
@@ -260,7 +263,7 @@ static void attempt_resolved(void *arg, const struct address_list *found)
 		addresses_take(p, found);
 	tell_known_again(p, found != NULL);
 	if (p->stage != ATTEMPT_RESOLVE)
-		return; /* late: good for the next attempt */
+		return; /* late result; the next attempt can use the addresses */
 	if (found != NULL)
 		attempt_ask(p);
 	else
@@ -287,8 +290,9 @@ static void attempt_start(struct net_peer *p)
 		peer_attempt_failed(p, "its host name cannot be resolved");
 }
 
-/* The resolver may be as cut off as we are: its last answer is better than none. And an EPMD
- * that took the connection may be busy, but it is there. */
+/* Handle a timeout in name resolution or in the EPMD query. A partition may affect the resolver
+ * too, so fall back to the cached addresses. An EPMD that accepted the connection is reachable and
+ * may just be busy, so extend its deadline once. */
 static void attempt_late(struct net_peer *p)
 {
 	bool there = p->stage == ATTEMPT_EPMD && epmd_query_connected(p->query);

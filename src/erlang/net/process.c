@@ -1,5 +1,6 @@
-/* Processes of ours at other nodes: erlang/dist/service_spawn.c says how. They wait among the other
- * requests (rpc.c) for their connection, their end and their time. */
+/* Processes that this node spawns on remote Erlang nodes; see erlang/dist/service_spawn.c for the
+ * protocol. Each is tracked as a pending request (rpc.c) while it waits for a connection and until
+ * it exits or times out. */
 #include <assert.h>
 
 #include "base/arena.h"
@@ -65,7 +66,8 @@ void process_kill(const struct net_request *q)
 
 	if (q->pid.len == 0 || q->conn->state != CONN_UP)
 		return;
-	/* A connection that does not take this is at its end, and the process with it. */
+	/* A send error can be ignored: the connection is then closing, which also terminates the
+	 * process. */
 	arena_init(&arena, LINK_MESSAGE_MAX);
 	if (term_decode(&arena, q->pid.base, q->pid.len, &used, &pid) == ST_OK) {
 		message = services_kill(&q->conn->services, &arena, q->id, pid);
@@ -86,7 +88,8 @@ void net_kill(struct net *n, uint64_t id)
 		if (q->id != id)
 			continue;
 		q->process = (struct net_process_ops){.arg = NULL};
-		/* One that was only asked for is killed when it says who it is. */
+		/* If the spawn reply is still pending, on_spawned() kills the process once its pid
+		 * is known. */
 		if (!q->sent || q->pid.len > 0)
 			request_end(n, q, NULL, NULL);
 		return;
@@ -96,7 +99,7 @@ void net_kill(struct net *n, uint64_t id)
 static void on_spawned(struct net *n, struct net_request *q, const struct term *pid)
 {
 	if (term_encode(pid, &q->pid) != ST_OK)
-		buf_reset(&q->pid); /* then it cannot be killed, and ends with its connection */
+		buf_reset(&q->pid); /* cannot be killed now; exits when the connection closes */
 	else if (q->process.ended == NULL)
 		request_end(n, q, NULL, NULL);
 }

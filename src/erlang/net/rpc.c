@@ -1,8 +1,8 @@
-/* What we ask of others: pings, calls, names; processes there are process.c's. And the answers
- * to what they asked of us.
+/* Outbound requests to Erlang nodes (pings, RPCs and EPMD name queries), and replies to inbound
+ * calls. Remote processes are handled in process.c.
  *
- * A request to a node that is not connected waits for one attempt to reach it; it fails with
- * the attempt, with the link that it was sent over, or with its own deadline. */
+ * A request to a disconnected node waits for one connection attempt. It fails if that attempt
+ * fails, if the link it was sent on closes, or if its deadline expires. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,13 +99,14 @@ void net_requests_up(struct net_peer *p)
 		struct net_request *q = CONTAINER_OF(pos, struct net_request, queue);
 
 		if (q->peer == p && !q->sent && request_send(q, p->up) != ST_OK) {
-			q->deadline_ms = 0; /* the timer ends it */
+			q->deadline_ms = 0; /* fail the request on the next tick */
 			net_wake_at(n, net_now(n));
 		}
 	}
 }
 
-/* Callbacks may start or end other requests: mark first, then take them one by one. */
+/* Return the first request whose deadline has passed, or NULL. Completion callbacks may add or
+ * remove requests, so callers mark requests as expired first and then fetch them one at a time. */
 static struct net_request *request_due(struct net *n, int64_t now_ms)
 {
 	struct queue *pos;
@@ -158,7 +159,8 @@ void net_requests_answer(struct net *n, uint64_t id, const struct term *result)
 		request_end(n, q, result, NULL);
 }
 
-/* net_adm:names: nobody else has to do with it. */
+/* Complete an EPMD names query (net_adm:names): cancel pending I/O, invoke its callback and free
+ * it. */
 static void names_end(struct net_names_query *q, const struct net_name *names, size_t count,
                       const char *why)
 {
@@ -174,7 +176,7 @@ static void names_end(struct net_names_query *q, const struct net_name *names, s
 	net_wake_at(n, net_now(n));
 }
 
-/* Nobody was there: perhaps somebody is at the next address. The tick looks. */
+/* Record that EPMD is unreachable at the current address. The next tick tries the next address. */
 static void names_missed(struct net_names_query *q, const char *why)
 {
 	q->why = why;
@@ -209,7 +211,8 @@ static void names_answered(void *arg, const uint8_t *bytes, size_t len, const ch
 	free(names);
 }
 
-/* Each address has an equal part of the time that is left. */
+/* Send the EPMD names request to the current address. The remaining time is divided equally among
+ * the remaining addresses. */
 static void names_ask(struct net_names_query *q)
 {
 	const struct epmd_request request = {.type = EPMD_NAMES};
@@ -225,7 +228,7 @@ static void names_ask(struct net_names_query *q)
 		names_missed(q, "no connection to EPMD");
 }
 
-/* This address had its time. */
+/* Abandon the current address and query the next one, or fail the query if no address is left. */
 static void names_next(struct net_names_query *q)
 {
 	if (q->query != NULL)
@@ -314,7 +317,7 @@ void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg)
 		cb(arg, true);
 		return;
 	}
-	/* A member's link is tried all the time: when it is down, that is the answer. */
+	/* Links to members are retried continuously, so fail immediately if the link is down. */
 	if (p != NULL && p->member && p->up == NULL) {
 		cb(arg, false);
 		return;

@@ -1,5 +1,5 @@
-/* What the system knows of a connection's way through the network. A file of its own: the C
- * library's header of TCP knows less than the kernel's, and the two cannot be included together. */
+/* Kernel TCP statistics for a connection. This is a separate file because libc's TCP header lacks
+ * fields that the kernel's header has, and the two cannot be included together. */
 #include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
@@ -10,11 +10,13 @@
 #include "erlang/dist/send_window.h"
 #include "net/socket.h"
 
-/* Repetitions of what is under way. Fewer are chance; where all is lost nothing arrives behind it.
- */
+/* Consecutive retransmissions that suggest a path MTU black hole; fewer can be random loss. A total
+ * outage is distinguished by the absence of selective acknowledgments for later segments. */
 enum { IN_VAIN = 4 };
 
-/* in_flight: bytes that were sent and not acknowledged. */
+/* Detect a path MTU black hole: large segments are lost repeatedly while later ones arrive. Returns
+ * the path MTU in that case, otherwise 0. in_flight is the number of bytes sent but not
+ * acknowledged. */
 static unsigned vanishing(const struct tcp_info *info, size_t in_flight)
 {
 	const bool large = 2 * in_flight > (size_t)info->tcpi_unacked * info->tcpi_snd_mss;

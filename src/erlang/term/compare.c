@@ -79,7 +79,7 @@ static int compare_items(const struct term *const x[], const struct term *const 
 	return 0;
 }
 
-/* By size, then keys (where 1 and 1.0 always differ), then values. */
+/* Compare two maps by size, then by keys (where 1 and 1.0 always differ), then by values. */
 static int compare_maps(const struct term *x, const struct term *y, bool exact)
 {
 	int order = ORDER(x->map.n, y->map.n);

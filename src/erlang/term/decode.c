@@ -1,7 +1,8 @@
-/* External term format in: every tag that OTP 25 to 27 send, and older forms of the same.
+/* Decoder for the Erlang external term format. Supports every tag that OTP 25 to 27 send, and their
+ * legacy variants.
  *
- * Nothing is believed: a count is compared with the bytes that are left before anything of that
- * size is allocated, since every element takes at least one byte. */
+ * The input is untrusted. Every element takes at least one byte, so each count is checked against
+ * the remaining input before memory is allocated for it. */
 #include <assert.h>
 #include <math.h>
 #include <stdlib.h>
@@ -21,7 +22,7 @@
 struct decoder {
 	struct cursor in;
 	struct arena *arena;
-	unsigned depth; /* nested tags, at most ETF_DEPTH_MAX */
+	unsigned depth; /* current nesting depth, at most ETF_DEPTH_MAX */
 };
 
 static enum status decode(struct decoder *d, const struct term **ret);
@@ -57,7 +58,7 @@ static enum status read_size(struct decoder *d, unsigned bytes, size_t *ret)
 	return st;
 }
 
-/* A size field and that many bytes. */
+/* Read a length-prefixed byte string whose length field is size_bytes wide. */
 static enum status read_block(struct decoder *d, unsigned size_bytes, const uint8_t **ret,
                               size_t *ret_len)
 {
@@ -142,7 +143,7 @@ static enum status atom_from_utf8(struct decoder *d, const uint8_t *bytes, size_
 	for (size_t at = 0; at < len; count++) {
 		size_t width = utf8_read(bytes + at, len - at, &code);
 
-		/* A NUL would cut the text that everybody else sees. */
+		/* Reject NUL, which would truncate the atom wherever it is used as a C string. */
 		if (width == 0 || code == 0)
 			return ST_MALFORMED;
 		at += width;
@@ -250,7 +251,7 @@ static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term 
 	if (st != ST_OK)
 		return st;
 	id.n_words = (unsigned)n;
-	/* The oldest form has its creation behind the number. */
+	/* In the legacy REFERENCE_EXT format, the ID precedes the creation. */
 	if (tag == ERL_REFERENCE_EXT && cursor_u32(&d->in, &id.words[0]) != ST_OK)
 		return ST_MALFORMED;
 	if (read_creation(d, tag == ERL_NEWER_REFERENCE_EXT, &id.creation) != ST_OK)
@@ -262,7 +263,8 @@ static enum status decode_ref(struct decoder *d, uint8_t tag, const struct term 
 	return made(term_ref(d->arena, &id), ret);
 }
 
-/* n terms, of which each takes at least one byte. */
+/* Decode n terms into an arena-allocated array. Each term takes at least one byte, which bounds
+ * n. */
 static enum status decode_items(struct decoder *d, size_t n, const struct term ***ret)
 {
 	const struct term **items;
@@ -350,7 +352,7 @@ static enum status decode_map(struct decoder *d, uint8_t tag, const struct term 
 	}
 	st = made(term_map(d->arena, keys, keys + n, n), ret);
 	if (st == ST_OK && term_map_size(*ret) != n)
-		return ST_MALFORMED; /* the same key twice */
+		return ST_MALFORMED; /* duplicate key */
 	return st;
 }
 
@@ -400,7 +402,7 @@ static enum status decode_export(struct decoder *d, uint8_t tag, const struct te
 	return made(term_fun(d->arena, &fun), ret);
 }
 
-/* The variables a closure carries: each is a whole term, the closure ends where the last does. */
+/* Decode and discard n terms. Used to find the end of a closure's free variables. */
 static enum status skip_terms(struct decoder *d, size_t n)
 {
 	const struct term **items;
@@ -419,14 +421,15 @@ static enum status decode_fun(struct decoder *d, uint8_t tag, const struct term 
 	uint8_t arity;
 
 	(void)tag;
-	/* Size (itself included), arity, 16 bytes of checksum, index, number of variables. */
+	/* Size (including this field), arity, 16-byte checksum, index, number of free variables. */
 	if (cursor_u32(&d->in, &size) != ST_OK || cursor_u8(&d->in, &arity) != ST_OK ||
 	    cursor_bytes(&d->in, 16, &unused) != ST_OK || cursor_u32(&d->in, &fun.index) != ST_OK ||
 	    cursor_u32(&d->in, &n_free) != ST_OK)
 		return ST_MALFORMED;
 	st = decode_atom(d, &fun.module);
 	if (st == ST_OK)
-		st = skip_terms(d, (size_t)3 + n_free); /* index, version, creator; variables */
+		/* OldIndex, OldUniq, Pid, free variables */
+		st = skip_terms(d, (size_t)3 + n_free);
 	if (st != ST_OK)
 		return st;
 	fun.arity = arity;
@@ -472,7 +475,7 @@ static decode_fn *const decoders[256] = {
     [ERL_NEW_FUN_EXT] = decode_fun,
 };
 
-/* Recursion is bounded by d->depth. */
+/* Decode one term. Recursion is bounded by ETF_DEPTH_MAX. */
 static enum status decode(struct decoder *d, const struct term **ret)
 {
 	enum status st;

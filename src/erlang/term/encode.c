@@ -1,5 +1,5 @@
-/* External term format out: everything that OTP 25 and later decode. Identities are written in
- * their newest form, which these releases require. */
+/* Encoder for the Erlang external term format, compatible with OTP 25 and later. Pids, ports and
+ * references use their newest encodings, which those releases require. */
 #include <assert.h>
 #include <string.h>
 
@@ -117,7 +117,7 @@ static void encode_bytes(struct buf *b, const struct term_bytes *bytes)
 	buf_bytes(b, bytes->base, bytes->len);
 }
 
-/* Short lists of bytes travel as strings, as Erlang sends them. */
+/* Return whether t is a list of 1 to 65535 bytes, which Erlang encodes as STRING_EXT. */
 static bool is_byte_list(const struct term *t)
 {
 	if (term_length(t) < 1 || term_length(t) > UINT16_MAX)
@@ -182,7 +182,7 @@ static enum status encode_map(struct buf *b, const struct term *t)
 	return st;
 }
 
-/* Recursion is bounded by TERM_DEPTH_MAX; a buffer that failed ends it early. */
+/* Encode one term, stopping early on a buffer error. Recursion is bounded by TERM_DEPTH_MAX. */
 static enum status encode(struct buf *b, const struct term *t)
 {
 	if (buf_status(b) != ST_OK)

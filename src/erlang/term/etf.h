@@ -1,7 +1,8 @@
-/* Tags of the external term format: libei's header has the names, which keeps the two in step.
+/* Tags of the Erlang external term format (ETF). Most come from libei's header, so that the values
+ * stay in sync.
  *
- * libei's decoders take no length of their input, and so they read behind the end of a message
- * that lies about its sizes; here all bytes go through a cursor instead. */
+ * libei's decoders are not used: they take no input length, and read past the end of a message with
+ * invalid size fields. This module reads all input through a bounds-checked cursor. */
 #ifndef ERLANG_TERM_ETF_H
 #define ERLANG_TERM_ETF_H
 

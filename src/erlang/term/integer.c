@@ -13,10 +13,10 @@ _Static_assert(sizeof(mp_limb_t) == sizeof(uint64_t) && GMP_NAIL_BITS == 0,
 
 enum { BYTES_MAX = INTEGER_BITS_MAX / 8 };
 
-/* A term as GMP sees it, without a copy. */
+/* A read-only GMP view of an integer term, which shares the term's limbs. */
 struct view {
 	mpz_t z;
-	mp_limb_t limb; /* magnitude of a small one */
+	mp_limb_t limb; /* storage for the magnitude of a TERM_INT */
 };
 
 static uint64_t magnitude(int64_t v)
@@ -128,7 +128,8 @@ static enum status compute_big(mpz_t z, enum integer_op op, const mpz_t x, const
 	return ST_INVALID;
 }
 
-/* The common case: two machine words whose result is one; false when GMP has to help. */
+/* Fast path for operands and results that fit in an int64_t. Returns false if the caller must fall
+ * back to GMP. */
 static bool compute_small(enum integer_op op, int64_t x, int64_t y, int64_t *ret)
 {
 	switch (op) {
@@ -140,7 +141,7 @@ static bool compute_small(enum integer_op op, int64_t x, int64_t y, int64_t *ret
 		return !__builtin_mul_overflow(x, y, ret);
 	case INTEGER_DIV:
 		if (y == -1)
-			return false; /* INT64_MIN has no opposite */
+			return false; /* INT64_MIN / -1 overflows */
 		*ret = x / y;
 		return true;
 	case INTEGER_REM:
@@ -212,7 +213,7 @@ enum status integer_to_double(const struct term *t, double *ret)
 		return ST_OK;
 	}
 	assert(t->type == TERM_BIG);
-	/* From the low end, as Erlang adds it up: the last bit comes out the same. */
+	/* Sum from the least significant limb, as Erlang does, to get identical rounding. */
 	for (size_t i = 0; i < t->big.n; i++) {
 		sum += (double)t->big.limbs[i] * weight;
 		weight *= 18446744073709551616.0;

@@ -1,58 +1,68 @@
-/* Integers of any size up to a limit, and their way from and to floats and text.
+/* Arbitrary-precision integer terms: arithmetic, and conversion to and from floats, text and bytes.
  *
- * GMP does the arithmetic. Its temporaries come from malloc() and it aborts the process when
- * there is none left; INTEGER_BITS_MAX keeps them below some 16 KiB each. */
+ * GMP does the arithmetic. It allocates temporaries with malloc() and aborts the process if that
+ * fails; INTEGER_BITS_MAX limits each to about 16 KiB. */
 #ifndef ERLANG_TERM_INTEGER_H
 #define ERLANG_TERM_INTEGER_H
 
 #include "erlang/term/term.h"
 
-/* Magnitudes beyond this are refused: enough for any key or counter, and a product of two such
- * numbers still takes microseconds. */
+/* Maximum size of an integer's magnitude, in bits. This is enough for any key or counter, while
+ * multiplication still takes only microseconds. */
 enum { INTEGER_BITS_MAX = 65536 };
 
 enum integer_op {
 	INTEGER_ADD,
 	INTEGER_SUB,
 	INTEGER_MUL,
-	INTEGER_DIV, /* towards zero, as Erlang's div */
+	INTEGER_DIV, /* truncates toward zero, like Erlang's div */
 	INTEGER_REM,
 	INTEGER_AND,
 	INTEGER_OR,
 	INTEGER_XOR,
-	INTEGER_SHIFT_LEFT, /* negative counts shift right, and the other way round */
+	INTEGER_SHIFT_LEFT, /* a negative count reverses the direction of either shift */
 	INTEGER_SHIFT_RIGHT,
 };
 
-/* ST_INVALID: division by zero. ST_LIMIT: the result is too large. ST_NOMEM: arena exhausted. */
+/* Apply op to the integer terms x and y, allocating the result in the arena. Returns ST_INVALID on
+ * division by zero, ST_LIMIT if the result exceeds INTEGER_BITS_MAX, or ST_NOMEM if the arena is
+ * exhausted. */
 CHECKED enum status integer_compute(struct arena *a, enum integer_op op, const struct term *x,
                                     const struct term *y, const struct term **ret);
 
-/* -1, 0 or 1. */
+/* Return -1, 0 or 1 if the integer term is negative, zero or positive. */
 int integer_sign(const struct term *t);
 
-/* The nearest float; ST_LIMIT when it is beyond the largest one. */
+/* Convert an integer term to the nearest double. Returns ST_LIMIT on overflow. */
 CHECKED enum status integer_to_double(const struct term *t, double *ret);
 
-/* The float's whole part. */
+/* Convert a finite double to an integer term, truncating toward zero. Returns NULL if the arena is
+ * exhausted. */
 const struct term *integer_from_double(struct arena *a, double v);
 
-/* -1, 0 or 1: how an integer compares to a float, without rounding either. */
+/* Return -1, 0 or 1 if the integer term is less than, equal to or greater than v. Neither value is
+ * rounded. */
 int integer_compare_double(const struct term *t, double v);
 
-/* Digits in base 2..36 with an optional sign. ST_INVALID: no such number. */
+/* Parse an optionally signed integer in the given base (2 to 36). Returns ST_INVALID on a syntax
+ * error, ST_LIMIT if the value is too large, or ST_NOMEM. */
 CHECKED enum status integer_parse(struct arena *a, const char *text, size_t len, unsigned base,
                                   const struct term **ret);
 
-/* In base 2..36; letters in upper case unless lower. */
+/* Append an integer term to b in the given base (2 to 36). Letters are uppercase unless lowercase
+ * is set. */
 void integer_print(struct buf *b, const struct term *t, unsigned base, bool lower);
 
-/* len bytes of magnitude, least significant first. ST_LIMIT: too large. */
+/* Create an integer term from a sign and a little-endian magnitude of len bytes. Returns ST_LIMIT
+ * if the value is too large, or ST_NOMEM. */
 CHECKED enum status integer_from_bytes(struct arena *a, const uint8_t *bytes, size_t len,
                                        bool negative, const struct term **ret);
 
-/* Bytes of the magnitude: how many, and their value, least significant first. */
+/* Return the number of bytes needed for the magnitude of an integer term (0 for zero). */
 size_t integer_byte_count(const struct term *t);
+
+/* Write the magnitude of an integer term in little-endian order. ret must hold
+ * integer_byte_count(t) bytes. */
 void integer_to_bytes(const struct term *t, uint8_t *ret);
 
 #endif

@@ -1,16 +1,16 @@
-/* Bounds of printing and of the external term format; those of terms themselves are in
+/* Limits for printing and for the external term format. Limits on the terms themselves are in
  * term.h. */
 #ifndef ERLANG_TERM_LIMITS_H
 #define ERLANG_TERM_LIMITS_H
 
 enum {
-	/* Nesting of tags while decoding: a list in a list costs one level of C stack each, and a
-	 * term beyond TERM_DEPTH_MAX would be refused anyway. */
+	/* Maximum nesting depth while decoding. Each level uses C stack, and a term deeper than
+	 * TERM_DEPTH_MAX would be rejected anyway. */
 	ETF_DEPTH_MAX = 520,
-	/* Elements of one tuple or map: Erlang's own limit for tuples. */
+	/* Maximum number of elements in a tuple or map. This is Erlang's limit for tuples. */
 	ETF_ARITY_MAX = 16777215,
-	/* Bytes of what one print measures: enough for a million elements, whose text nobody
-	 * reads. */
+	/* Maximum scratch memory for pretty-printing one term, in bytes; enough for a million
+	 * elements. */
 	PRINT_SCRATCH_MAX = 64 * 1024 * 1024,
 };
 

@@ -1,4 +1,4 @@
-/* The first half of ~p: a tree of nodes that knows the width of everything. */
+/* First pass of the pretty-printer (~p): build a layout tree with the width of every subterm. */
 #include "erlang/term/measure.h"
 
 #include <string.h>
@@ -10,7 +10,7 @@
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
 
-/* Characters of a binary that each level of depth shows, as ~P counts. */
+/* Characters of a printable binary that ~P shows per level of the depth limit. */
 enum { STRING_CHARS_PER_DEPTH = 4 };
 
 static bool measure(struct measurer *m, const struct term *t, unsigned depth, struct node *ret);
@@ -24,7 +24,7 @@ static long characters(const char *text, size_t len)
 	return n;
 }
 
-/* The leaf's text, so far in m->text, becomes the node's. */
+/* Initialize a leaf node with a copy of m->text. Returns false if out of memory. */
 static bool text_node(struct measurer *m, enum shape shape, struct node *ret)
 {
 	ret->shape = shape;
@@ -191,7 +191,8 @@ static bool measure_map(struct measurer *m, const struct term *t, unsigned depth
 	return true;
 }
 
-/* What ~p takes for text: all of it printable, as Latin-1 or, with ~tp, as UTF-8. */
+/* Return whether ~p prints the first len bytes of a binary as a string, which requires all of them
+ * to be printable Latin-1. */
 static bool bytes_are_text(const struct term_bytes *bytes, size_t len)
 {
 	for (size_t i = 0; i < len; i++) {
@@ -201,7 +202,8 @@ static bool bytes_are_text(const struct term_bytes *bytes, size_t len)
 	return len > 0 && bytes->tail == 8;
 }
 
-/* "/utf8" text: returns whether the bytes are UTF-8 of printable characters, and not all ASCII. */
+/* Return whether a binary is printed as <<"..."/utf8>>: valid UTF-8, all printable and not all
+ * ASCII. */
 static bool bytes_are_utf8(const struct term_bytes *bytes)
 {
 	bool wide = false;
@@ -251,7 +253,7 @@ static bool measure_bytes(struct measurer *m, const struct term *t, unsigned dep
 	return text_node(m, SHAPE_TEXT, ret);
 }
 
-/* Recursion is bounded by TERM_DEPTH_MAX. */
+/* Build the layout subtree for t. Recursion is bounded by TERM_DEPTH_MAX. */
 static bool measure(struct measurer *m, const struct term *t, unsigned depth, struct node *ret)
 {
 	memset(ret, 0, sizeof *ret);

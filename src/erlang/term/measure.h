@@ -1,40 +1,46 @@
-/* How wide everything in a term is when it is printed as ~p on one line. */
+/* Layout tree for the pretty-printer (~p), which records the single-line width of every subterm. */
 #ifndef ERLANG_TERM_MEASURE_H
 #define ERLANG_TERM_MEASURE_H
 
 #include "erlang/term/term.h"
 
 enum shape {
-	SHAPE_TEXT,  /* does not break */
-	SHAPE_BYTES, /* <<1,2,3>>: breaks after commas */
+	SHAPE_TEXT,  /* never split across lines */
+	SHAPE_BYTES, /* <<1,2,3>>; may wrap after a comma */
 	SHAPE_LIST,
 	SHAPE_TUPLE,  /* {1,a} */
-	SHAPE_TAGGED, /* {a,1} */
+	SHAPE_TAGGED, /* tuple that starts with an atom: {a,1} */
 	SHAPE_MAP,
-	SHAPE_PAIR, /* key => value: two kids */
+	SHAPE_PAIR, /* key => value; has two children */
 };
 
+/* One subterm in the pretty-printer's layout tree. */
 struct node {
 	enum shape shape;
-	bool improper;           /* LIST: the last kid follows a bar */
-	bool dots;               /* the last kid is "..." */
-	size_t n;                /* kids */
-	long width;              /* characters on one line */
-	const struct node *kids; /* n of them */
-	const char *text;        /* TEXT, BYTES: UTF-8 */
-	size_t len;              /* bytes of text */
+	bool improper;           /* SHAPE_LIST: the last child follows a "|" */
+	bool dots;               /* the last child is "..." */
+	size_t n;                /* number of children */
+	long width;              /* width in characters if printed on one line */
+	const struct node *kids;
+	const char *text;        /* UTF-8 text of SHAPE_TEXT and SHAPE_BYTES */
+	size_t len;              /* length of text in bytes */
 };
 
+/* State for building the layout tree of a term. */
 struct measurer {
 	const struct term_print_options *o;
-	struct arena scratch; /* the nodes */
-	struct buf text;      /* one leaf at a time */
+	struct arena scratch; /* owns the layout nodes */
+	struct buf text;      /* text of the current leaf */
 };
 
+/* Initialize a measurer for building layout trees. The options are borrowed and must outlive it. */
 void measure_init(struct measurer *m, const struct term_print_options *o);
+
+/* Release the measurer's memory, including all layout trees that it built. */
 void measure_close(struct measurer *m);
 
-/* The nodes live until measure_close(). false: they take too much memory. */
+/* Build the pretty-printer's layout tree for t, with its root in *ret. The tree is valid until
+ * measure_close(). Returns false if scratch memory is exhausted. */
 bool measure_term(struct measurer *m, const struct term *t, struct node *ret);
 
 #endif

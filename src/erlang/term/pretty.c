@@ -1,10 +1,9 @@
-/* Terms as ~p prints them: text as text, and long terms broken into lines.
+/* Pretty-printer equivalent to Erlang's ~p: prints strings as text and wraps long terms.
  *
- * First a tree of nodes is made that knows the width of everything (measure.c), then it is laid
- * out. Where Erlang breaks lines is a matter of its io_lib_pretty, whose rules are kept here to the
- * column: an element stays on the line while there is room for it and for the brackets that
- * close behind it; what is compound starts a line of its own; a tagged tuple is indented behind
- * its tag unless that would push the rest beyond the middle of the line. */
+ * measure.c builds a tree with the width of every subterm, and this file lays it out. Line breaks
+ * match io_lib_pretty exactly. An element stays on the current line if it fits together with the
+ * closing brackets after it. A compound element starts a new line. The elements of a tagged tuple
+ * are aligned after the tag, unless that would push them past the middle of the line. */
 #include <assert.h>
 #include <string.h>
 
@@ -14,9 +13,10 @@
 
 struct printer {
 	struct buf *out;
-	long line_max;   /* columns */
-	long chars_max;  /* characters of a line without its indentation */
-	long tag_indent; /* indentation of a tagged tuple's rest; <= 0: behind the tag */
+	long line_max;   /* line width in columns */
+	long chars_max;  /* maximum characters per line, excluding indentation */
+	/* indentation of tagged tuple elements; <= 0 aligns them after the tag */
+	long tag_indent;
 };
 
 static void write_line(struct printer *p, const struct node *node)
@@ -44,12 +44,12 @@ static void write_line(struct printer *p, const struct node *node)
 	buf_u8(p->out, list ? ']' : '}');
 }
 
-/* Where a node is laid out. */
+/* The output position at which the pretty-printer lays out a node. */
 struct place {
-	long col;    /* the column of its first character, from 1 */
-	long indent; /* spaces that start a further line of the same container */
-	long last;   /* brackets that close right behind it */
-	long width;  /* characters on this line since its indentation */
+	long col;    /* column of the node's first character, 1-based */
+	long indent; /* indentation of the container's continuation lines */
+	long last;   /* number of closing brackets directly after the node */
+	long width;  /* characters already on this line, excluding indentation */
 };
 
 static bool is_flat(const struct node *node)
@@ -65,7 +65,8 @@ static bool fits(const struct printer *p, const struct node *node, const struct 
 	       node->width + at->width + at->last <= p->chars_max;
 }
 
-/* Does a further element, with the comma before it, stay on the line? last: brackets behind. */
+/* Return whether another element and its leading comma fit on the current line. n_closing is the
+ * number of closing brackets after it. */
 static bool follows(const struct printer *p, const struct node *node, const struct place *at,
                     long last)
 {
@@ -74,12 +75,12 @@ static bool follows(const struct printer *p, const struct node *node, const stru
 	if (!is_flat(node))
 		return false;
 	if (last == 0)
-		last = 1; /* room for the comma behind it */
+		last = 1; /* reserve a column for the trailing comma */
 	return width < p->line_max - at->col - last && at->width + width + last <= p->chars_max;
 }
 
-/* One walk serves two purposes: with p->out NULL it only finds out whether the indentation that is
- * tried leaves enough room (false: it does not). */
+/* Print a node with line breaks. If p->out is NULL, do a dry run instead, which returns false if
+ * p->tag_indent leaves too little space. */
 static bool lay_out(struct printer *p, const struct node *node, struct place at);
 
 static void put(struct printer *p, const char *text)
@@ -106,7 +107,8 @@ static void new_line(struct printer *p, long indent)
 		memset(at, ' ', (size_t)indent);
 }
 
-/* Lays out key => value; *ret_used is the columns taken, a whole line when something broke. */
+/* Lay out key => value. *ret_used receives the columns used, or the full line width if the pair is
+ * compound or was wrapped. */
 static bool lay_out_pair(struct printer *p, const struct node *pair, struct place at,
                          long *ret_used)
 {
@@ -141,8 +143,8 @@ static bool lay_out_element(struct printer *p, const struct node *node, struct p
 	return lay_out(p, node, at);
 }
 
-/* Brackets that close right behind the i-th kid. What comes before a bar or before dots counts as
- * if it were the end, too. */
+/* Return the number of closing brackets directly after child i. A child that precedes "|" or "..."
+ * is also treated as the last one. */
 static long last_of(const struct node *node, size_t i, const struct place *at)
 {
 	const size_t tail = node->dots || (node->shape == SHAPE_LIST && node->improper);
@@ -150,8 +152,8 @@ static long last_of(const struct node *node, size_t i, const struct place *at)
 	return i + 1 + tail >= node->n ? at->last + 1 : 0;
 }
 
-/* The elements from the i-th on, the ones before being on the line already. col0: the column of
- * elements that start a line. */
+/* Lay out the children from index i on; the earlier ones have already been printed. col0 is the
+ * column of elements that start a new line. */
 static bool lay_out_rest(struct printer *p, const struct node *node, size_t i, long col0,
                          struct place at)
 {
@@ -177,7 +179,7 @@ static bool lay_out_rest(struct printer *p, const struct node *node, size_t i, l
 			continue;
 		}
 		new_line(p, at.indent);
-		/* The trial counts a tail from where the line has got to; so does Erlang's. */
+		/* As in Erlang, the dry run measures an improper tail from the current column. */
 		start = (struct place){bar && p->out == NULL ? at.col : col0, at.indent, last, 0};
 		if (!lay_out_element(p, kid, start, &used))
 			return false;
@@ -234,7 +236,7 @@ static bool lay_out_tagged(struct printer *p, const struct node *node, struct pl
 	return lay_out_elements(p, node, 1, at);
 }
 
-/* <<...>> in lines of whole bytes. */
+/* Print a binary as <<1,2,3>>, wrapping lines only between bytes. */
 static void lay_out_bytes(struct printer *p, const struct node *node, struct place at)
 {
 	long room = p->line_max - (at.col + 2);
@@ -293,7 +295,8 @@ static bool lay_out(struct printer *p, const struct node *node, struct place at)
 	return ok;
 }
 
-/* Behind the tag if that leaves room everywhere, else by four, else by one. */
+/* Choose the indentation for tagged tuples: aligned after the tag (-1) if the whole term fits that
+ * way, otherwise 4 columns, or 1 as a last resort. */
 static long choose_indent(struct printer *p, const struct node *root, struct place at)
 {
 	struct buf *out = p->out;

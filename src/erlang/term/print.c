@@ -1,4 +1,4 @@
-/* Terms as text on one line: ~w, and the leaves of ~p. */
+/* Single-line term printer (~w), and the scalar formatting that ~p also uses. */
 #include "erlang/term/print.h"
 
 #include <assert.h>
@@ -114,7 +114,8 @@ static void print_atom(struct buf *b, const char *text, size_t len, bool unicode
 	buf_u8(b, '\'');
 }
 
-/* The mantissa of "d.ddde+xx" raised by one in its last place; false when it overflows. */
+/* Increment the last mantissa digit of "d.ddde+xx" in place, with carry. Returns false on
+ * overflow. */
 static bool raise_last_digit(char *text)
 {
 	char *at = strchr(text, 'e') - 1;
@@ -131,8 +132,9 @@ static bool raise_last_digit(char *text)
 	return false;
 }
 
-/* Does some decimal of that precision read back as v? The nearest one does, except next to a
- * power of two, where floats lie closer below than above: there its upper neighbour may. */
+/* Format v with the given precision and return whether the text parses back to v. The next higher
+ * decimal is tried too: at a power of two, doubles are spaced more closely below than above, so it
+ * may round-trip when the nearest one does not. */
 static bool decimal_of(double v, int precision, char *text, size_t cap)
 {
 	(void)snprintf(text, cap, "%.*e", precision, v);
@@ -141,8 +143,8 @@ static bool decimal_of(double v, int precision, char *text, size_t cap)
 	return raise_last_digit(text) && strtod(text, NULL) == v;
 }
 
-/* Decimal digits and exponent such that 0.d1d2d3... * 10^exponent is the shortest text that
- * reads back as v > 0. Returns how many digits. */
+/* Find the shortest decimal 0.d1d2d3... * 10^exponent that parses back to v, which must be
+ * positive. Returns the number of digits. */
 static int shortest_digits(double v, char digits[20], int *exponent)
 {
 	char text[40];
@@ -175,7 +177,7 @@ static void print_plain(struct buf *b, const char *digits, int n, int exponent)
 
 void term_print_float(struct buf *b, double v)
 {
-	const double scientific_from = 9007199254740992.0; /* from 2^53 on */
+	const double scientific_from = 9007199254740992.0; /* 2^53 */
 	char digits[20];
 	char scientific[48];
 	int exponent;

@@ -1,21 +1,23 @@
-/* How a term lies in memory; for the files of this module only.
+/* In-memory representation of Erlang terms, private to this module.
  *
- * Every term knows its depth and weight, so that a term beyond the limits is never built. */
+ * Every term stores its depth and weight, so that constructors can enforce the limits in term.h. */
 #ifndef ERLANG_TERM_REPR_H
 #define ERLANG_TERM_REPR_H
 
 #include "erlang/term/term.h"
 
+/* Sign and magnitude of an integer that does not fit in an int64_t. */
 struct term_big {
 	const uint64_t *limbs; /* magnitude, least significant first, no leading zero */
 	size_t n;
 	bool negative;
 };
 
+/* An immutable Erlang value. type selects the active union member. */
 struct term {
 	uint8_t type;    /* enum term_type */
 	uint16_t depth;  /* 1 for a leaf, at most TERM_DEPTH_MAX */
-	uint32_t weight; /* term_weight() */
+	uint32_t weight; /* traversal cost; see term_weight() */
 	union {
 		int64_t integer;
 		double real;
@@ -28,14 +30,14 @@ struct term {
 		struct {
 			const struct term *head;
 			const struct term *tail;
-			int64_t len; /* elements of a proper list, else -1 */
+			int64_t len; /* list length, or -1 if the list is improper */
 		} cons;
 		struct {
 			const struct term *const *items;
 			size_t n;
 		} tuple;
 		struct {
-			const struct term *const *keys; /* in Erlang's order */
+			const struct term *const *keys; /* sorted in Erlang term order */
 			const struct term *const *values;
 			size_t n;
 		} map;
@@ -44,13 +46,16 @@ struct term {
 	};
 };
 
-/* A term with room for its fields, or NULL with the arena marked failed. */
+/* Allocate a term whose value the caller fills in. Returns NULL and marks the arena as failed if it
+ * is exhausted, or if depth or weight exceeds its limit. */
 struct term *term_alloc(struct arena *a, enum term_type type, size_t depth, uint64_t weight);
 
-/* A big integer; limbs are borrowed for the life of the term. */
+/* Create a bignum term, or return NULL on allocation failure. The limbs are borrowed and must
+ * outlive the term. */
 const struct term *term_big(struct arena *a, const struct term_big *big);
 
-/* Numbers only; exact: integers sort before floats. */
+/* Compare two numeric terms, returning a negative, zero or positive value. If exact is set, all
+ * integers sort before all floats. */
 int term_compare_numbers(const struct term *x, const struct term *y, bool exact);
 
 #endif

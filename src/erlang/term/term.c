@@ -19,7 +19,8 @@
 #define SMALL_16(v) SMALL_4(v), SMALL_4((v) + 4), SMALL_4((v) + 8), SMALL_4((v) + 12)
 #define SMALL_64(v) SMALL_16(v), SMALL_16((v) + 16), SMALL_16((v) + 32), SMALL_16((v) + 48)
 
-/* Characters are the commonest integers: text as a list shares these. */
+/* Shared terms for the integers 0 to 255, which are common because strings are lists of
+ * characters. */
 static const struct term small_ints[256] = {SMALL_64(0), SMALL_64(64), SMALL_64(128),
                                             SMALL_64(192)};
 static const struct term nil_term = {.type = TERM_NIL, .depth = 1, .weight = 1};
@@ -209,7 +210,7 @@ const struct term *term_string(struct arena *a, const char *utf8)
 		while (start > 0 && at - start < 4 && ((uint8_t)utf8[start] & 0xc0) == 0x80)
 			start--;
 		if (utf8_read((const uint8_t *)utf8 + start, at - start, &code) != at - start) {
-			start = at - 1; /* not UTF-8: the byte stands for itself */
+			start = at - 1; /* invalid UTF-8: use the byte as the code point */
 			code = (uint8_t)utf8[start];
 		}
 		list = term_cons(a, term_int(a, code), list);
@@ -218,7 +219,8 @@ const struct term *term_string(struct arena *a, const char *utf8)
 	return list;
 }
 
-/* Depth and weight of a compound term over its children; false when one of them is NULL. */
+/* Accumulate the depth and weight of a compound term from its children. Returns false if a child is
+ * NULL. */
 static bool sum_up(const struct term *const items[], size_t n, size_t *depth, uint64_t *weight)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -270,7 +272,7 @@ const struct term *term_tuple3(struct arena *a, const struct term *x, const stru
 struct pair {
 	const struct term *key;
 	const struct term *value;
-	size_t order; /* position as given: of equal keys the last one wins */
+	size_t order; /* input position; the last duplicate key wins */
 };
 
 static int pair_compare(const void *x, const void *y)
@@ -284,7 +286,7 @@ static int pair_compare(const void *x, const void *y)
 	return p->order < q->order ? -1 : p->order > q->order;
 }
 
-/* Sort pairs and drop those that a later equal key replaces; returns how many are left. */
+/* Sort pairs by key, keeping only the last pair for each key. Returns the new count. */
 static size_t pairs_settle(struct pair *pairs, size_t n)
 {
 	size_t kept = 0;
@@ -307,7 +309,7 @@ static bool keys_ascend(const struct term *const keys[], size_t n)
 	return true;
 }
 
-/* A map whose keys are in order already. */
+/* Create a map from keys that are already sorted and unique. */
 static const struct term *map_of(struct arena *a, const struct term *const keys[],
                                  const struct term *const values[], size_t n)
 {
@@ -367,7 +369,8 @@ static const struct term *identity(struct arena *a, enum term_type type,
 	if (copy == NULL)
 		return NULL;
 	*copy = *id;
-	/* Only what travels counts: the rest would make equal identities differ. */
+	/* Clear the fields that this type does not encode, so that they cannot affect
+	 * comparison. */
 	if (type == TERM_REF)
 		copy->id = 0;
 	else

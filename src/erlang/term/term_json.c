@@ -6,7 +6,7 @@
 #include "base/arena.h"
 #include "erlang/term/term.h"
 
-/* --- Terms of JSON ------------------------------------------------------------------------- */
+/* --- JSON to terms --------------------------------------------------------------------------- */
 
 struct maker {
 	struct arena *arena;
@@ -98,7 +98,7 @@ const struct term *term_of_json(struct arena *a, const json_t *j, enum term_json
 	return make(&m, j);
 }
 
-/* --- JSON of terms ------------------------------------------------------------------------- */
+/* --- Terms to JSON --------------------------------------------------------------------------- */
 
 static json_t *json_of_atom(const struct term *t)
 {
@@ -126,7 +126,8 @@ static json_t *array_of(const struct term *t, unsigned depth)
 	json_t *array = term_length(t) < 0 ? NULL : json_array();
 
 	for (; array != NULL && term_type(t) == TERM_CONS; t = term_tail(t)) {
-		/* It takes the value, also when it fails: as it does without one. */
+		/* json_array_append_new() steals the reference even on failure, and fails if the
+		 * value is NULL. */
 		if (json_array_append_new(array, json_at(term_head(t), depth)) != 0) {
 			json_decref(array);
 			array = NULL;

@@ -1,4 +1,5 @@
-/* JSON as Erlang terms and back: objects are maps, arrays are lists, texts are binaries. */
+/* Conversion between JSON and Erlang terms. Objects correspond to maps, arrays to lists, and
+ * strings to binaries. */
 #ifndef ERLANG_TERM_TERM_JSON_H
 #define ERLANG_TERM_TERM_JSON_H
 
@@ -7,19 +8,22 @@
 struct arena;
 struct term;
 
-enum { TERM_JSON_DEPTH_MAX = 128 }; /* twice what a message of a client may have */
+enum { TERM_JSON_DEPTH_MAX = 128 }; /* twice the nesting limit of a client message */
 
 enum term_json_style {
-	TERM_JSON_OURS, /* keys are atoms, null is undefined: for texts whose keys we know */
-	TERM_JSON_DATA, /* as json:decode/1 of Erlang/OTP 27: keys are binaries, null is null. A
-	                   node never forgets an atom, so strangers must not choose them */
+	TERM_JSON_OURS, /* keys become atoms, null becomes undefined; for trusted keys only */
+	/* keys become binaries and null stays null, like json:decode/1 in OTP 27; required for
+	 * untrusted input, because Erlang never frees atoms */
+	TERM_JSON_DATA,
 };
 
-/* NULL: out of memory, or deeper than that. */
+/* Convert a JSON value to an Erlang term in the arena. Returns NULL if out of memory or if nesting
+ * exceeds TERM_JSON_DEPTH_MAX. */
 const struct term *term_of_json(struct arena *a, const json_t *j, enum term_json_style style);
 
-/* As json:encode/1: atoms other than true, false and null are texts. To be released. NULL: there is
- * no JSON for it: a tuple, pid or fun, bytes that are not UTF-8, an integer beyond 64 bits. */
+/* Convert an Erlang term to JSON, like json:encode/1. Atoms other than true, false and null become
+ * strings. Returns a new reference, or NULL if t has no JSON representation, for example if it
+ * contains a tuple, pid, fun, invalid UTF-8 or an integer wider than 64 bits. */
 json_t *json_of_term(const struct term *t);
 
 #endif

@@ -1,5 +1,5 @@
-/* Events on their way into the streams of sessions: each is sent again under the same id until it
- * is known what became of it, so it is written once. */
+/* Appends events to session streams. An append is retried with the same request ID until its
+ * outcome is known, so the event is written only once. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -59,7 +59,7 @@ void append_tick(struct mcp *m)
 	struct queue unwritten;
 	struct queue *front;
 
-	/* Those that fail again come back into the mcp's. */
+	/* Use a temporary queue, because appends that fail again rejoin the retry queue. */
 	queue_init(&unwritten);
 	while ((front = queue_front(&m->unwritten)) != NULL) {
 		queue_remove(front);

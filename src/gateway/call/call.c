@@ -11,9 +11,9 @@
 const struct refusal exchange_cancelled = {200, RPC_REFUSED, "the request was cancelled"};
 const struct refusal exchange_gone = {404, RPC_NO_SESSION, "Session not found"};
 
-/* --- Its life ----------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
-/* Its client gets comments from now on, which keep the connection. */
+/* Switch all subscribers to SSE so that they receive keep-alive comments. */
 static void begin_streams(struct exchange *x)
 {
 	struct queue *pos;
@@ -102,19 +102,22 @@ static void exchange_free(struct exchange *x)
 	free(x);
 }
 
-/* Its work begins when its record says that it was the first. */
+/* Return whether this node wrote a BEGIN event and has yet to learn whether it was the first, which
+ * decides whether it executes the call. */
 static bool is_to_begin(const struct exchange *x)
 {
 	return x->begin != 0 && !x->record.begun && !x->over;
 }
 
-/* Who claims a record goes on with it, if the claim counts: others see a living owner, and wait. */
+/* Return whether this node has an unresolved claim. If the claim wins, this node must continue the
+ * call, because other nodes will see a live owner and wait. */
 static bool is_to_claim(const struct exchange *x)
 {
 	return x->claiming && !x->record.ended && !x->over;
 }
 
-/* Work goes on without its client, who may come back, unless nothing would be there for him. */
+/* A journaled call keeps running without subscribers, because its client may resume it. A call
+ * without a journal cannot be resumed, so it is canceled. */
 void exchange_exit(struct exchange *x)
 {
 	assert(x->busy > 0);
@@ -126,7 +129,7 @@ void exchange_exit(struct exchange *x)
 		exchange_free(x);
 }
 
-/* --- Who waits for its end ----------------------------------------------------------------- */
+/* --- Subscribers ----------------------------------------------------------------------------- */
 
 struct subscriber *exchange_subscribe(struct exchange *x, struct response *r)
 {
@@ -159,8 +162,8 @@ void exchange_leave(struct subscriber *s)
 
 	exchange_enter(x);
 	(void)exchange_unsubscribe(s);
-	/* From 2026-07-28 on who leaves a stream does not want it any more. Who waited for a text
-	 * may come back with the same answers to our questions. */
+	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
+	 * plain JSON response may still retry with the same input responses. */
 	if (x->session.version == MCP_2026_07_28 && x->state == EXCHANGE_RECORDED && streams &&
 	    queue_empty(&x->subscribers) && !x->task && !x->record.ended)
 		exchange_append(x, &(struct record_event){.type = RECORD_CANCEL});
@@ -212,7 +215,7 @@ void exchange_tell_none(struct exchange *x, const struct refusal *refusal)
 	}
 }
 
-/* --- What it asks --------------------------------------------------------------------------- */
+/* --- Input requests -------------------------------------------------------------------------- */
 
 static bool is_able(const struct exchange *x, const char *method)
 {
@@ -247,7 +250,8 @@ void exchange_answer(struct exchange *x)
 	json_decref(answers);
 }
 
-/* Answers that came with the request itself: its client was asked before, and remembers them. */
+/* Return the input responses that the client included in the request after an earlier input
+ * request, or NULL. */
 static const json_t *brought_by(const struct exchange *x)
 {
 	struct queue *front = x->state == EXCHANGE_HELD ? queue_front(&x->subscribers) : NULL;
@@ -315,7 +319,7 @@ static void on_changed(struct call *c, const char *what, const char *uri)
 	mcp_announce(exchange_of(c)->mcp, what, uri);
 }
 
-/* --- Its end ------------------------------------------------------------------------------- */
+/* --- Completion ------------------------------------------------------------------------------ */
 
 static void finish(struct exchange *x)
 {
@@ -375,7 +379,7 @@ static void on_fail(struct call *c, int code, const char *message)
 static const struct call_ops call_ops = {on_end, on_fail,    exchange_progress, exchange_log,
                                          on_ask, on_changed, on_later};
 
-/* It may be removed from the catalog meanwhile. */
+/* The reference keeps the entry valid if it is removed from the catalog during the call. */
 void exchange_keep_offer(struct exchange *x, const struct offer *offer)
 {
 	const struct offer *old = x->call.offer;
@@ -437,7 +441,7 @@ void exchange_stop_work(struct exchange *x)
 	x->call.offer->provider->cancel(x->call.offer->provider, &x->call);
 }
 
-/* --- Its begin ----------------------------------------------------------------------------- */
+/* --- Starting and canceling ------------------------------------------------------------------ */
 
 uint64_t exchange_digest(const struct mcp *m, const json_t *root)
 {

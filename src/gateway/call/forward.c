@@ -1,10 +1,10 @@
-/* A request whose provider remembers something: it is done at the node that has the memory, which
- * may be another one than its client's.
+/* Routes calls to stateful providers. Such a call runs on the node that owns the instance, which
+ * may differ from the entry node that holds the client's connection.
  *
- *   its client's node: BEGIN, forward --it is lost, or too slow for others--> CLAIM, and do it here
- *   the other one:            CLAIM, do it, END
+ *   entry node: BEGIN, forward; if the owner fails or stalls: CLAIM, execute
+ *   owner:      CLAIM, execute, END
  *
- * The first CLAIM counts: so it is done once. */
+ * Only the first CLAIM wins, so the call is executed once. */
 #include <string.h>
 
 #include "gateway/call/call.h"
@@ -32,8 +32,7 @@ static struct placement_of of(const struct exchange *x)
 	                                 mcp_owner(x->call.offer->provider, &x->session, x->owner)};
 }
 
-/* --- From the client's node ---------------------------------------------------------------------
- */
+/* Entry node */
 
 static void forward(struct exchange *x)
 {
@@ -54,7 +53,8 @@ static void forward(struct exchange *x)
 	f.text = buf_view(&text);
 	placement_tell(x->mcp, &where, &f);
 	buf_close(&text);
-	/* Who follows hears when that process is lost: so it has to be said which one. */
+	/* Restart the journal read with the new owner, so that it reports that process's
+	 * failure. */
 	if (x->follow.ticket != 0) {
 		frontend_forget(x->mcp->frontend, &x->follow);
 		exchange_follow(x);
@@ -94,8 +94,9 @@ static void find(struct exchange *x)
 	placement_find(x->mcp, &where, x->lost, &x->placing);
 }
 
-/* The session says so, and this node knows of it: it may have left, or not heard yet that it took
- * the place. */
+/* Return whether both the session and the local state show this node as the owner. The session
+ * alone is insufficient: this node may have detached the instance, or may not yet know that its
+ * claim succeeded. */
 static bool is_surely_here(const struct exchange *x)
 {
 	const struct placement_of where = of(x);
@@ -131,8 +132,7 @@ void exchange_begun(struct exchange *x)
 		exchange_give(x, x->call.offer);
 }
 
-/* --- At the other one
- * ------------------------------------------------------------------------------ */
+/* Owner node */
 
 void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root)
 {
@@ -143,7 +143,8 @@ void exchange_take_up(struct mcp *m, const struct forward *f, json_t *root)
 	memcpy(s.id.bytes, f->session, sizeof s.id.bytes);
 	x = exchange_open(m, &s, f->stream, f->owner);
 	exchange_enter(x);
-	/* Another node may have claimed it meanwhile, and forwards it, too: that one waits now. */
+	/* Another node may have claimed the call and forwarded it again. That node is now waiting,
+	 * so accept the newer request too. */
 	if (root != NULL && !x->working && (!x->remote || f->claims > x->wanted)) {
 		if (x->request == NULL)
 			json_decref(x->id);

@@ -1,4 +1,4 @@
-/* Questions to a client in the record of its request, and their answers. */
+/* Journaling of input requests (elicitation, sampling and roots) and the client's responses. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +19,7 @@ const struct told *exchange_told(const struct exchange *x, enum record_type type
 	return NULL;
 }
 
-/* Without sessions a client gets all questions at once, as one. */
+/* A sessionless client receives all input requests together, as one journal event. */
 static bool asks_at_once(const struct exchange *x)
 {
 	return x->session.version == MCP_2026_07_28;
@@ -38,7 +38,8 @@ static void put_question(struct buf *b, const struct exchange *x, uint32_t numbe
 	rpc_put_call(b, id, method, json_incref(json_object_get(question, "params")));
 }
 
-/* The first answer to one of the questions that were asked at once: they may come one by one. */
+/* Return a new reference to the first response for name in the input request with the given number,
+ * or NULL. Responses to a batch may arrive in separate events. */
 static json_t *find_answer(const struct exchange *x, uint32_t number, const char *name)
 {
 	struct queue *pos;
@@ -81,7 +82,6 @@ static void fail_changed_question(struct exchange *x)
 	              "than the first attempt. Send the request again.");
 }
 
-/* When all answers are there the provider goes on. */
 void exchange_take_answers(struct exchange *x)
 {
 	const bool at_once = asks_at_once(x);
@@ -100,7 +100,8 @@ void exchange_take_answers(struct exchange *x)
 			return;
 		if (answer != NULL)
 			(void)json_object_set_new(x->answers, name, answer);
-		/* A delayed write of the previous owner may have taken this question's number. */
+		/* A delayed write from the previous owner may have taken this input request's
+		 * number. */
 		if (!matches_recorded_question(x, number, at_once ? x->asking : question)) {
 			fail_changed_question(x);
 			return;
@@ -110,8 +111,8 @@ void exchange_take_answers(struct exchange *x)
 	exchange_answer(x);
 }
 
-/* Who works on it a second time asks nothing again that was asked before in the same words. False:
- * it was in others. */
+/* Journal an input request, unless an earlier attempt of the call already wrote one with this
+ * number. Returns false if that request differs from this one. */
 static bool record_question(struct exchange *x, uint32_t number, json_t *question)
 {
 	const struct told *before = exchange_told(x, RECORD_QUESTION, number);
@@ -148,7 +149,7 @@ void exchange_record_questions(struct exchange *x)
 		fail_changed_question(x);
 }
 
-/* --- For who asks after it -------------------------------------------------------------------- */
+/* --- Task status ----------------------------------------------------------------------------- */
 
 json_t *exchange_pending(const struct exchange *x)
 {

@@ -1,4 +1,4 @@
-/* Records of requests, as they are found in their session: mcp/journal.h. */
+/* Lookup and eviction of the call journals in a session. See mcp/journal.h for their format. */
 #include <string.h>
 
 #include "gateway/internal.h"
@@ -9,7 +9,7 @@ static bool has_ended(const struct port_stream *s)
 	return s->last == RECORD_END || s->last == RECORD_CANCEL || s->last == RECORD_TAKEN;
 }
 
-/* The next one whose request is under way. False: that was the last. */
+/* Advance to the next journal of an unfinished call. Returns false if there are no more. */
 static bool next_open(struct port_session *session, struct port_stream *ret,
                       struct record_event *ret_begin)
 {
@@ -46,12 +46,12 @@ bool records_has(struct port_session session, uint32_t stream)
 	return false;
 }
 
-/* A request that changes something has its record where any node looks for it: two that are sent
- * the same one meet there, and only the first does it. What has ended is another request, with the
- * same id and words, unless it is named. True: it is there. */
+/* The stream ID is derived from the digest, so two nodes that receive the same mutating request use
+ * the same journal and only the first executes it. Once a call is delivered or canceled, an
+ * identical request counts as a new call unless it has an idempotency key. */
 bool records_place(struct port_session session, uint64_t digest, bool named, uint32_t *ret)
 {
-	static const uint32_t step = 0x9e3779b9; /* odd: all places come in turn */
+	static const uint32_t step = 0x9e3779b9; /* odd, so probing visits every ID */
 	struct record_event begin;
 	struct port_stream s;
 	bool again = true;
@@ -75,8 +75,9 @@ bool records_place(struct port_session session, uint64_t digest, bool named, uin
 	return false;
 }
 
-/* The oldest record behind this time that may go: it has ended, and its client has the answer, or
- * came not for it until then. */
+/* Find the oldest evictable journal that started after after_ms. A journal is evictable if its call
+ * was delivered or canceled, or if it has an undelivered result and started no later than
+ * until_ms. */
 static bool find_ended(struct port_session session, int64_t behind_ms, int64_t until_ms,
                        struct port_stream *ret, int64_t *ret_ms)
 {
@@ -105,8 +106,9 @@ static size_t count_streams(struct port_session session)
 	return n;
 }
 
-/* A session has room for a number of streams and of bytes. Half of the bytes are for what is under
- * way: old records make room before they are used, also those of nodes that are gone. */
+/* A session limits both streams and bytes. Half of the bytes are reserved for active calls, so
+ * completed journals, including those left by failed nodes, are evicted before that half is
+ * used. */
 void records_make_room(struct mcp *m, const struct session_id *id, struct port_session session)
 {
 	const int64_t until_ms = frontend_wall_ms(m->frontend) - MCP_KEPT_US / 1000;

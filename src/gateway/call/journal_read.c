@@ -1,4 +1,5 @@
-/* The record of a request, as each node reads it that has its client, or works on it. */
+/* Reading a call's journal. Every node that executes the call or holds a client connection for it
+ * follows the journal and applies its events. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@ static void remember(struct exchange *x, const struct record_event *e, uint64_t 
 {
 	struct told *t = malloc(sizeof *t + e->text.len);
 
-	assert(t != NULL); /* see exchange_append() */
+	assert(t != NULL); /* out of memory is fatal; see exchange_append() */
 	t->type = e->type;
 	t->event = event;
 	t->question = e->type == RECORD_ANSWER ? e->number : x->record.questions;
@@ -30,7 +31,9 @@ void exchange_forget_told(struct exchange *x)
 	}
 }
 
-/* A client that brings the answers to just these questions goes on; else it is asked. */
+/* Handle the input requests in t for a sessionless client. If its request already carries responses
+ * to all of them, journal the responses and return true. Otherwise send an input_required result,
+ * free s and return false. */
 static bool tell_at_once(struct subscriber *s, const struct told *t)
 {
 	struct exchange *x = s->exchange;
@@ -52,7 +55,8 @@ static bool tell_at_once(struct subscriber *s, const struct told *t)
 	return true;
 }
 
-/* False: that was its answer, and the subscriber is gone. */
+/* Send an input request to a subscriber that has not received it yet. Returns false if this
+ * completed the subscriber's response and freed s. */
 static bool tell_question(struct subscriber *s, const struct told *t)
 {
 	if (t->event <= s->last.number)
@@ -79,7 +83,7 @@ void exchange_tell_known(struct exchange *x, struct subscriber *s)
 	}
 }
 
-/* Whoever worked on it is lost, and what it did may have happened. */
+/* Finish a mutating call whose owner failed. The call may or may not have been executed. */
 static void say_unknown(struct exchange *x)
 {
 	exchange_excuse(x, "Outcome unknown: the node that worked on this was lost. It may have "
@@ -97,7 +101,8 @@ static void fail_attempts_exhausted(struct exchange *x)
 	exchange_fail(x, RPC_INTERNAL_ERROR, message);
 }
 
-/* This process has it now, and does not work on it. */
+/* Take over a call that this node now owns but is not executing. Dispatch it if that is safe, and
+ * fail it otherwise. */
 static void take_over(struct exchange *x)
 {
 	const struct offer *offer = NULL;
@@ -158,14 +163,15 @@ static void take(struct exchange *x, const struct record_event *e, uint64_t even
 	switch (e->type) {
 	case RECORD_BEGIN:
 		take_begin(x, e);
-		/* Whoever begins first does it: a balancer may have sent it to two nodes. */
+		/* A load balancer may have sent the request to two nodes. The node that wrote the
+		 * first begin event executes it. */
 		if (event != x->begin && x->begin != 0)
 			exchange_stay(x);
 		else if (event == x->begin && !x->working && !x->ended)
 			exchange_begun(x);
 		break;
 	case RECORD_CLAIM:
-		/* Those from before it came here say nothing about it. */
+		/* Ignore claims made before the call was forwarded to this node. */
 		if (e->owner != x->mcp->process &&
 		    (!x->remote || x->working || x->record.claims > x->wanted))
 			exchange_stop_work(x);
@@ -200,7 +206,7 @@ static void take(struct exchange *x, const struct record_event *e, uint64_t even
 	}
 }
 
-/* --- Others' ------------------------------------------------------------------------------- */
+/* --- Journal lookup -------------------------------------------------------------------------- */
 
 static struct exchange *find_record(struct mcp *m, const struct session_id *session,
                                     uint32_t stream)
@@ -219,7 +225,8 @@ static struct exchange *find_record(struct mcp *m, const struct session_id *sess
 	return NULL;
 }
 
-/* By this process, here or in another exchange for the same record. */
+/* Return true if this node is routing, executing or has finished the call, through x or another
+ * call object for the same journal. */
 static bool is_worked_on(const struct exchange *x)
 {
 	struct queue *bucket = &x->mcp->records[x->place.stream % MCP_BUCKETS];
@@ -245,7 +252,7 @@ struct exchange *exchange_open(struct mcp *m, const struct mcp_session *s, uint3
 	if (x != NULL)
 		return x;
 	x = exchange_new(m, s);
-	assert(x != NULL); /* see append() */
+	assert(x != NULL); /* out of memory is fatal; see exchange_append() */
 	x->state = EXCHANGE_RECORDED;
 	x->owner = owner;
 	x->place = (struct frontend_place){.session = s->id, .stream = stream};
@@ -253,7 +260,7 @@ struct exchange *exchange_open(struct mcp *m, const struct mcp_session *s, uint3
 	return x;
 }
 
-/* --- How far it is ---------------------------------------------------------------------------- */
+/* --- Task status queries --------------------------------------------------------------------- */
 
 static void tell_looks(struct exchange *x)
 {
@@ -280,7 +287,8 @@ static void refuse_looks(struct exchange *x, unsigned code, int error, const cha
 	}
 }
 
-/* Its owner may be lost, which is known a moment after its last event. */
+/* The call object outlives the query briefly, because a failed owner is only detected shortly after
+ * the last event has been read. */
 void exchange_look(struct response *r, const struct mcp_session *s, uint32_t stream, uint64_t event)
 {
 	struct exchange *x = exchange_open(r->mcp, s, stream, r->owner);
@@ -288,7 +296,7 @@ void exchange_look(struct response *r, const struct mcp_session *s, uint32_t str
 
 	exchange_enter(x);
 	look = exchange_subscribe(x, r);
-	assert(look != NULL); /* see exchange_append() */
+	assert(look != NULL); /* out of memory is fatal; see exchange_append() */
 	queue_remove(&look->in_exchange);
 	queue_push(&x->looks, &look->in_exchange);
 	look->last.number = event;
@@ -300,7 +308,7 @@ void exchange_look(struct response *r, const struct mcp_session *s, uint32_t str
 	exchange_exit(x);
 }
 
-/* --- Following it ----------------------------------------------------------------------------- */
+/* --- Following the journal ------------------------------------------------------------------- */
 
 static void claim(struct exchange *x)
 {
@@ -329,7 +337,7 @@ static void take_events(struct exchange *x, const struct port_reply *reply)
 		if (record_read(bytes, &e) != ST_OK)
 			continue;
 		if (e.type == RECORD_CLAIM && e.owner == x->mcp->process && e.number >= x->wanted)
-			x->claiming = false; /* whether it counts or not */
+			x->claiming = false; /* even if another claim won */
 		if (record_take(&x->record, &e))
 			take(x, &e, x->place.after);
 	}
@@ -339,7 +347,8 @@ static void take_events(struct exchange *x, const struct port_reply *reply)
 	tell_looks(x);
 }
 
-/* This node cannot go on: others can. */
+/* Abort the call's subscribers because this node is unavailable. Resumable streams get a randomized
+ * retry delay, so that their clients reconnect to another node. */
 static void send_away(struct exchange *x, enum status st)
 {
 	const struct refusal away = {503, RPC_REFUSED, status_text(st)};
@@ -359,7 +368,7 @@ static void send_away(struct exchange *x, enum status st)
 	exchange_tell_none(x, &away);
 }
 
-/* Its client may have come back since, and been refused again. */
+/* The call may already be queued, if its client reconnected and was rejected again. */
 void exchange_drift(struct exchange *x)
 {
 	queue_remove(&x->adrift);
@@ -388,7 +397,7 @@ static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
 		if (reply->st != ST_CLOSED)
 			exchange_drift(x);
 		break;
-	default: /* session or record are gone */
+	default: /* the session or journal was deleted */
 		x->over = true;
 		exchange_stop_work(x);
 		exchange_tell_none(x, &exchange_gone);
@@ -399,7 +408,8 @@ static void on_followed(struct frontend_ask *a, const struct port_reply *reply)
 	exchange_exit(x);
 }
 
-/* Its node may stand still, and ends the process only then: CHILD_GUARD_PATIENCE_MS. */
+/* Return true if the call uses a cluster-scoped upstream. Takeover must wait longer for these: if
+ * the owner stalls, its upstream process is only killed after CHILD_GUARD_PATIENCE_MS. */
 static bool is_common(const struct exchange *x)
 {
 	const struct offer *offer = x->call.offer;

@@ -1,4 +1,5 @@
-/* The record of a request, as the node that works on it writes it. */
+/* Writing a call's journal: creation, appending events with retries, and deletion after the call
+ * has finished. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,11 +8,11 @@
 #include "gateway/call/call.h"
 
 enum {
-	BEGIN_TRIES = 50, /* ticks of 100 ms: an election takes a few of them */
-	SHORT = 1024,     /* bytes of an event: longer than each text of ours */
+	BEGIN_TRIES = 50, /* 100 ms apart, enough to outlast an election */
+	SHORT = 1024,     /* bytes; every error that the gateway generates is smaller */
 };
 
-/* An event on its way into the record. */
+/* An in-flight append of one event to a call's journal. */
 struct write {
 	struct append append;
 	struct exchange *exchange;
@@ -26,7 +27,7 @@ void exchange_append(struct exchange *x, const struct record_event *e)
 	struct record_event now = *e;
 
 	now.wall_ms = frontend_wall_ms(x->mcp->frontend);
-	/* As where commands are applied: without a little memory there is no service. */
+	/* Failure of a small allocation is fatal, as it is when applying Raft commands. */
 	assert(w != NULL);
 	w->exchange = x;
 	w->type = e->type;
@@ -64,7 +65,8 @@ static void begin_record(struct exchange *x)
 	buf_close(&id);
 }
 
-/* Whoever has no session gets one for this request, so that any node can go on with it. */
+/* Pending creation of an internal session for a sessionless request. The session holds the journal,
+ * so that any node can resume the call. */
 struct home {
 	struct state_call call;
 	struct exchange *exchange;
@@ -72,7 +74,8 @@ struct home {
 
 static void on_not_begun(struct exchange *x, const char *why);
 
-/* A record that may be there or not is no work that may be done or not. */
+/* Describe a failure to create the journal. ST_UNKNOWN means the write may have committed. The call
+ * was never dispatched, however, so report "not executed" rather than "outcome unknown". */
 static const char *why_not(enum status st)
 {
 	return st == ST_UNKNOWN ? "this attempt was not executed: no quorum confirmed it"
@@ -108,7 +111,8 @@ static void on_home(struct state_call *call, enum status st, const struct store_
 
 	exchange_enter(x);
 	x->writes--;
-	/* Another node made it when the same request came there: their records meet in it. */
+	/* RESULT_EXISTS means that another node received the same request and created the session.
+	 * Both nodes then write to the same journal. */
 	if (st == ST_OK && (answer->result == RESULT_OK || answer->result == RESULT_EXISTS))
 		begin_record(x);
 	else if (st == ST_OK)
@@ -127,7 +131,7 @@ static void make_home(struct exchange *x)
 	const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
 	struct home *h = calloc(1, sizeof *h);
 
-	assert(h != NULL); /* see exchange_append() */
+	assert(h != NULL); /* out of memory is fatal; see exchange_append() */
 	if (memcmp(&x->session.id, &nobody, sizeof nobody) == 0)
 		memcpy(x->session.id.bytes, random, sizeof random);
 	h->exchange = x;
@@ -149,8 +153,9 @@ void exchange_record(struct exchange *x)
 		begin_record(x);
 }
 
-/* The client has a place from which any node goes on. Who would not come back waits for the whole
- * answer instead: an event without data is more than old clients can read. */
+/* Open SSE streams and send an initial event ID, from which the client can resume on any node.
+ * Clients that do not resume just wait for the response, because older clients cannot parse an
+ * event without data. */
 static void open_streams(struct exchange *x)
 {
 	struct queue *pos;
@@ -178,8 +183,9 @@ static void on_begun(struct exchange *x, uint64_t number)
 
 	x->state = EXCHANGE_RECORDED;
 	x->begin = number;
-	x->place.after = 0; /* another node may have begun before */
-	x->place.confirm = x->session.version == MCP_2026_07_28; /* its home may not be here yet */
+	x->place.after = 0; /* another node may have written earlier events */
+	/* session may not be applied yet */
+	x->place.confirm = x->session.version == MCP_2026_07_28;
 	queue_remove(&x->link);
 	queue_push(&m->records[x->place.stream % MCP_BUCKETS], &x->link);
 	if (x->over) {
@@ -195,7 +201,8 @@ static void on_begun(struct exchange *x, uint64_t number)
 		exchange_record_questions(x);
 }
 
-/* Nothing was written, and nothing is done that needs it. */
+/* Continue without a journal after its creation failed. Fail the call or input request if it
+ * depends on the journal. */
 static void on_not_begun(struct exchange *x, const char *why)
 {
 	x->state = EXCHANGE_HELD;
@@ -208,10 +215,11 @@ static void on_not_begun(struct exchange *x, const char *why)
 	}
 }
 
-/* A record goes some time after its end, and before there are too many. */
+/* A finished call's journal, queued for deletion after the retention period. It may be deleted
+ * earlier if its session has too many journals. */
 struct ended {
 	struct queue link;
-	bool whole; /* with its session, which was made for it */
+	bool whole; /* the session was created for this call only */
 	struct session_id session;
 	uint32_t stream;
 	int64_t at_us;
@@ -222,7 +230,7 @@ static void remove_later(struct exchange *x)
 	struct ended *e = calloc(1, sizeof *e);
 
 	if (e == NULL)
-		return; /* it goes with its session */
+		return; /* the journal is deleted with its session */
 	e->session = x->session.id;
 	e->stream = x->place.stream;
 	e->whole = x->session.version == MCP_2026_07_28;
@@ -230,8 +238,8 @@ static void remove_later(struct exchange *x)
 	queue_push(&x->mcp->ended, &e->link);
 }
 
-/* Its response is too long to be kept: who is here gets it, and who comes later hears that it is
- * done. */
+/* Handle a response that is too large for the journal. Connected clients receive it in full;
+ * clients that resume later are only told that the call completed. */
 static void tell_but_not_keep(struct exchange *x)
 {
 	if (!x->task)
@@ -254,20 +262,21 @@ static void on_refused(struct exchange *x, const struct write *w, enum store_res
 	} else if (w->type == RECORD_END && w->append.event.len > SHORT) {
 		tell_but_not_keep(x);
 	} else if (w->type == RECORD_END) {
-		/* Not even that: who is here gets it, and nobody later. */
+		/* Even a small event was rejected, so only connected clients get the response. */
 		x->over = true;
 		exchange_tell_end(x, 0, buf_view(&x->response));
 	} else if (w->type == RECORD_QUESTION && x->answered != NULL) {
 		exchange_answer(x);
 	} else if (w->type == RECORD_CLAIM) {
-		/* There is no room: again as soon as there may be. */
+		/* The store is full. Retry on the next tick. */
 		x->claiming = false;
 		frontend_forget(x->mcp->frontend, &x->follow);
 		exchange_drift(x);
 	}
 }
 
-/* Try again? What is not begun yet has a client who waits; the rest has all time. */
+/* Return true if a failed append should be retried. Retries of the begin event are limited because
+ * a client is waiting; other events are retried indefinitely. */
 static bool is_worth(const struct write *w, enum status st)
 {
 	if (st == ST_CLOSED || st == ST_INVALID)
@@ -289,17 +298,18 @@ static void on_appended(struct append *a, enum status st, const struct store_ans
 	x->writes--;
 	if (st != ST_OK && w->type == RECORD_BEGIN) {
 		on_begin_failed(x, st);
-		/* It may be written all the same, and nobody works on it. */
+		/* The begin event may have committed anyway. End the journal, since no node will
+		 * execute the call. */
 		if (x->ended && (a->tries > 1 || st == ST_UNKNOWN))
 			exchange_record_end(x);
-	} else if (st == ST_INVALID) /* longer than any text may be */
+	} else if (st == ST_INVALID) /* exceeds the maximum value size */
 		on_refused(x, w, RESULT_EVENT_LIMIT);
 	else if (st == ST_OK && answer->result != RESULT_OK)
 		on_refused(x, w, answer->result);
 	else if (st == ST_OK && w->type == RECORD_BEGIN)
 		on_begun(x, answer->detail);
 	else if (st == ST_OK && w->type == RECORD_END && !x->task)
-		remove_later(x); /* a task goes when nobody asks after it any more */
+		remove_later(x); /* tasks instead expire once they are no longer polled */
 	append_free(a);
 	exchange_exit(x);
 }
@@ -379,16 +389,16 @@ void exchange_mark_dispatch(struct exchange *x)
 	append_begin(&w->append);
 }
 
-/* --- What time brings ----------------------------------------------------------------------- */
+/* --- Periodic work and cleanup --------------------------------------------------------------- */
 
 static void on_removed(struct state_call *call, enum status st, const struct store_answer *answer)
 {
-	(void)st; /* it goes with its session otherwise */
+	(void)st; /* on failure, the journal is deleted when its session expires */
 	(void)answer;
 	free(call);
 }
 
-/* stream: 0: all of the session. */
+/* A stream of 0 deletes the whole session. */
 void exchange_remove(struct mcp *m, const struct session_id *session, uint32_t stream)
 {
 	struct state_call *call = calloc(1, sizeof *call);
@@ -440,7 +450,7 @@ static void close_one(struct exchange *x)
 	exchange_exit(x);
 }
 
-/* Nothing is answered any more. */
+/* Pending writes are abandoned, because no replies arrive after this point. */
 void exchange_close_all(struct mcp *m)
 {
 	struct queue *front;

@@ -1,7 +1,7 @@
-/* What a request says while it is done: progress and messages.
+/* Progress and log notifications emitted by a running call.
  *
- * They are in no log, unless its client is at another node: then that reads them in the record, a
- * few at a time. */
+ * Notifications are replicated only if the client is connected to another node. They are then
+ * written to the journal in batches, and the entry node reads them from there. */
 #include <math.h>
 #include <string.h>
 
@@ -9,9 +9,10 @@
 #include "gateway/call/call.h"
 
 enum {
-	TALK_MIN_US = 100000, /* between two events with what it says, ... */
+	TALK_MIN_US = 100000, /* minimum interval between journaled batches */
 	TALK_MAX_US = 5000000,
-	TALK_PART = 20, /* ... this part of how long it works: hours of progress are few events */
+	/* the interval is the call's age divided by this, so that long calls write few events */
+	TALK_PART = 20,
 };
 
 static void tell_one(struct subscriber *s, struct bytes_view text, double progress)
@@ -23,8 +24,9 @@ static void tell_one(struct subscriber *s, struct bytes_view text, double progre
 	               text);
 }
 
-/* Without a session each request that brings answers has another name for its progress than the one
- * that began; or it wants to hear of none. */
+/* Send a progress notification with the subscriber's own progress token. Each sessionless request
+ * that delivers input responses has a different token than the original request. Sends nothing if
+ * it has no token. */
 static void tell_by_name(struct subscriber *s, struct bytes_view text, double progress)
 {
 	json_t *message = json_loadb((const char *)text.at, text.len, JSON_ALLOW_NUL, NULL);
@@ -40,8 +42,9 @@ static void tell_by_name(struct subscriber *s, struct bytes_view text, double pr
 	json_decref(message);
 }
 
-/* Who has heard of 40 % hears of nothing below it. event: of the record, in which it stands; 0: in
- * none. */
+/* Send a notification to all subscribers, except those that have already seen this event or at
+ * least this much progress. event is the journal event that contains it, or 0 if it is not
+ * journaled. */
 static void tell_each(struct exchange *x, uint64_t event, double progress, struct bytes_view text)
 {
 	struct queue *pos;
@@ -60,7 +63,7 @@ static void tell_each(struct exchange *x, uint64_t event, double progress, struc
 	}
 }
 
-/* What does not fit any more is not worth more than what does. */
+/* Buffer a notification for later delivery, or drop it if the buffer is full. */
 static void keep(struct buf *said, double progress, struct bytes_view text)
 {
 	if (text.len + sizeof progress + sizeof(uint32_t) > MCP_SAID_MAX - said->len)
@@ -83,7 +86,8 @@ static bool next_kept(struct cursor *c, double *ret_progress, struct bytes_view 
 	return true;
 }
 
-/* In the place of its progress a message has this: the lower, the more it matters. */
+/* Encode a log level as a negative progress value, which distinguishes log messages from progress
+ * notifications. Lower values are more severe. */
 static double mark_of(unsigned level)
 {
 	return -1.0 - level;
@@ -145,8 +149,8 @@ static json_t *number(double v)
 	return floor(v) == v && fabs(v) < 1e15 ? json_integer((json_int_t)v) : json_real(v);
 }
 
-/* What names it to the client: without a session each request that brings answers has a name of its
- * own. NULL: it is not wanted. */
+/* Return the client's current progress token, or NULL if it did not request progress. Each
+ * sessionless request that delivers input responses has its own token. */
 static json_t *progress_token(const struct exchange *x)
 {
 	struct queue *front = queue_front(&x->subscribers);
@@ -202,7 +206,7 @@ void exchange_log(struct call *c, const char *level, json_t *data)
 	exchange_exit(x);
 }
 
-/* --- To another node ----------------------------------------------------------------------- */
+/* --- Forwarding to the entry node ------------------------------------------------------------ */
 
 void exchange_record_said(struct exchange *x)
 {

@@ -1,7 +1,8 @@
-/* Speculative execution: a call that only reads begins while a majority confirms its session, so
- * that the longer of the two counts, not their sum (doc/decisions/0017-gateway.md).
+/* Speculative execution: a read-only call starts while a quorum is still confirming its session, so
+ * the latency is the longer of the two rather than their sum (doc/decisions/0017-gateway.md).
  *
- * Until then its exchange has no client and no record: what it says, asks and answers is kept. */
+ * Until then, the call has no subscriber and no journal. Its notifications, input requests and
+ * response are buffered. */
 #include "gateway/call/call.h"
 
 static bool may_begin(const struct offer *offer, const json_t *root)
@@ -40,7 +41,7 @@ struct speculation speculation_begin(struct mcp *m, const struct session_id *ses
 	s.exchange = exchange_new(m, &of.session);
 	if (s.exchange == NULL)
 		return s;
-	exchange_enter(s.exchange); /* until it is confirmed or dropped */
+	exchange_enter(s.exchange); /* released when confirmed or discarded */
 	s.exchange->speculative = true;
 	s.exchange->request = json_incref(root);
 	s.exchange->id = json_object_get(root, "id");
@@ -51,7 +52,7 @@ struct speculation speculation_begin(struct mcp *m, const struct session_id *ses
 void speculation_drop(struct speculation *s)
 {
 	if (s->exchange != NULL)
-		exchange_exit(s->exchange); /* its work ends, as nobody waits for it */
+		exchange_exit(s->exchange); /* cancels the call if it has no subscriber */
 	s->exchange = NULL;
 }
 
@@ -86,6 +87,6 @@ bool speculation_confirm(struct speculation *s, struct response *r,
 		ask_now(x);
 	else if (x->ended && x->state == EXCHANGE_HELD)
 		exchange_tell_end(x, 0, buf_view(&x->response));
-	speculation_drop(s); /* its client keeps it from now on */
+	speculation_drop(s); /* the subscriber now keeps the call alive */
 	return true;
 }

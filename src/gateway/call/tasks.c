@@ -1,13 +1,13 @@
-/* The tasks extension (SEP-2663): a request that takes long is answered at once, and its client
- * asks after it, at any node. A task is the record of its request, so it goes on when its node is
- * lost; its id is a sealed name of that record. */
+/* The MCP tasks extension (SEP-2663). A long-running request returns a task immediately, and the
+ * client polls it on any node. A task is backed by the call's journal, so it survives the failure
+ * of its node. The task ID is a tamper-proof token that identifies the journal. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "gateway/call/call.h"
 
-enum { POLL_MS = 500 }; /* a client shall not ask more often */
+enum { POLL_MS = 500 }; /* minimum polling interval advertised to clients */
 
 static bool is_declared(const struct rpc_message *message)
 {
@@ -22,7 +22,7 @@ bool tasks_wanted(const struct offer *offer, const struct rpc_message *message)
 	return offer->may_be_task && is_declared(message);
 }
 
-/* RFC 3339, in UTC. */
+/* Format Unix time in milliseconds as an RFC 3339 timestamp in UTC. */
 static json_t *time_text(int64_t wall_ms)
 {
 	const time_t seconds = (time_t)(wall_ms / 1000);
@@ -53,7 +53,7 @@ void tasks_made(struct response *r, const struct place *p, int64_t wall_ms)
 	modern_answer(r, task);
 }
 
-/* --- Asking after it -------------------------------------------------------------------------- */
+/* --- tasks/get, tasks/update and tasks/cancel ------------------------------------------------ */
 
 static void tell(struct response *r, const struct exchange *x, const struct place *p)
 {
@@ -80,7 +80,7 @@ static void tell(struct response *r, const struct exchange *x, const struct plac
 	modern_answer(r, task);
 }
 
-/* Answers to what is asked now; others are ignored. */
+/* Handle tasks/update: journal the responses to pending input requests and ignore any others. */
 static void update(struct response *r, const struct exchange *x)
 {
 	json_t *pending = exchange_pending(x);

@@ -1,13 +1,14 @@
-/* GET: event streams that a client opens to hear of what it did not ask for, and to have the rest
- * of an answer whose connection broke, wherever that was. */
+/* GET requests to the MCP endpoint. A client opens an SSE stream either to receive server-initiated
+ * messages or to resume an interrupted response, which may have started on any node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/internal.h"
 
-enum { USE_US = 300000000 }; /* an open stream uses its session so often */
+enum { USE_US = 300000000 }; /* how often an open stream renews its session's TTL */
 
+/* A GET request that is waiting for its session lookup. */
 struct get {
 	struct frontend_client client;
 	struct frontend_ask ask;
@@ -24,14 +25,15 @@ static void on_gone(struct frontend_client *c)
 	free(g);
 }
 
-/* --- The session's own stream ---------------------------------------------------------------- */
+/* --- Standalone session stream --------------------------------------------------------------- */
 
 static bool has_ids(const struct response *r)
 {
 	return r->old || mcp_resumes(r->version);
 }
 
-/* As send_away() of a request's stream: the client comes to another node, and goes on there. */
+/* Close a session's standalone SSE stream. If reconnect is set, first send the current event ID and
+ * a retry delay, so that the client resumes on another node. */
 static void end_feed(struct response *r, bool away)
 {
 	const struct event_place last = {0, r->place.after, -1};
@@ -70,7 +72,7 @@ static void on_news(struct frontend_ask *a, const struct port_reply *reply)
 
 static void on_used(struct frontend_ask *a, const struct port_reply *reply)
 {
-	(void)a; /* if it is gone the stream hears of that by itself */
+	(void)a; /* the stream's own read detects a deleted session */
 	(void)reply;
 }
 
@@ -85,7 +87,8 @@ void mcp_use_sessions(struct mcp *m, struct response *r)
 	frontend_session(m->frontend, &r->use, &r->place.session, MCP_KEYS, 0);
 }
 
-/* One is enough for a session: the old one's client has left, or will not miss it. */
+/* Register r as its session's only standalone stream on this node. Any previous stream is closed,
+ * since the client has disconnected from it or no longer needs it. */
 static void replace(struct mcp *m, struct response *r)
 {
 	struct queue *bucket;
@@ -145,7 +148,8 @@ static void refuse_get(struct mcp *m, uint64_t connection)
 	frontend_answer(m->frontend, connection, &a);
 }
 
-/* Who cannot be served here comes again, and to others: a refusal would end it. */
+/* Send a retry delay and close the stream, so that the client reconnects, possibly to another node.
+ * An HTTP error would make it give up. */
 static void put_off(struct get *g, uint64_t connection)
 {
 	struct response *r = response_new(g->mcp, connection, MCP_2025_11_25);
@@ -175,7 +179,7 @@ static void on_session(struct frontend_ask *a, const struct port_reply *reply)
 	           !mcp_read_session(&wish->session, session, g->principal, &s)) {
 		mcp_refuse(g->mcp, connection, 404, NULL, RPC_NO_SESSION, "Session not found");
 	} else if (wish->last.stream != 0 && !has_stream(session, wish->last.stream)) {
-		refuse_get(g->mcp, connection); /* it has the answer, or waited for too long */
+		refuse_get(g->mcp, connection); /* already delivered, or expired */
 	} else {
 		g->mcp->process = reply->first;
 		r = response_new(g->mcp, connection, s.version);

@@ -1,10 +1,10 @@
-/* The transport of MCP 2024-11-05, "HTTP with SSE": GET /sse is the session, whose event stream
- * names the address for messages; what they are answered comes on the stream.
+/* The HTTP+SSE transport of MCP 2024-11-05. GET /sse creates a session and opens an SSE stream,
+ * whose first event gives the URL to POST messages to. Responses arrive on the stream.
  *
- * Balancers send the messages to any node. So the answers go through an event stream of the
- * session, in the log, and the node that has the client follows it. A client whose stream breaks
- * comes back with the id of its last event (HTML Living Standard, "Server-sent events"), which
- * names the session, too: it goes on at any node. */
+ * A load balancer may send each POST to any node. Responses are therefore appended to a replicated
+ * event stream of the session, which the node holding the SSE connection follows. After a
+ * disconnect, the client sends Last-Event-ID (HTML Living Standard, "Server-sent events"). That ID
+ * includes the session ID, so the client can resume on any node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,22 +12,24 @@
 #include "gateway/internal.h"
 
 enum {
-	RETRY_MS = 100, /* there is nothing to wait for: others are there, and nobody comes again at
-	                   once for ever */
-	AWAY_MS = 1000, /* ... but nobody serves now */
-	KEPT = 128,     /* newest answers that stay for who comes back */
-	WRITE_TRIES = 50 /* ticks of 100 ms: an election takes a few of them */
+	/* reconnect delay: short because other nodes are available, but nonzero to avoid a busy
+	 * loop */
+	RETRY_MS = 100,
+	AWAY_MS = 1000, /* reconnect delay while the cluster is unavailable */
+	KEPT = 128,     /* most recent messages kept for resumption */
+	WRITE_TRIES = 50 /* 100 ms apart, enough to outlast an election */
 };
-static const char messages[] = "/sse/"; /* and the session's id: where its messages go */
+static const char messages[] = "/sse/"; /* POST endpoint; the session ID is appended */
 
-/* --- Answers --------------------------------------------------------------------------------- */
+/* --- Responses ------------------------------------------------------------------------------- */
 
 struct answers {
 	struct outlet outlet;
 	struct session_id session;
 };
 
-/* What is refused now has no session to go to, or no place there: there is nobody to tell. */
+/* Retry transient append failures. A rejection by the store means that the session is deleted or
+ * full, which cannot be reported to the client. */
 static void on_appended(struct append *a, enum status st, const struct store_answer *answer)
 {
 	(void)answer;
@@ -46,7 +48,7 @@ static void on_tell(struct outlet *o, struct bytes_view message)
 		return;
 	a = calloc(1, sizeof *a);
 	if (a == NULL)
-		return; /* as if the connection had broken */
+		return; /* the message is lost, as on a broken connection */
 	a->mcp = o->mcp;
 	a->place.session = answers->session;
 	a->place.stream = MCP_FEED;
@@ -73,7 +75,7 @@ uint64_t old_answers(struct mcp *m, const struct session_id *session)
 	return outlet_open(m, &a->outlet, &ops);
 }
 
-/* --- The stream ------------------------------------------------------------------------------ */
+/* --- SSE stream ------------------------------------------------------------------------------ */
 
 void old_tell_endpoint(struct response *r)
 {
@@ -94,6 +96,7 @@ void old_tell_endpoint(struct response *r)
 	buf_close(&event);
 }
 
+/* A GET /sse request that is waiting for its session to be created. */
 struct opening {
 	struct state_call call;
 	struct frontend_client client;
@@ -107,8 +110,8 @@ static void on_gone(struct frontend_client *c)
 	CONTAINER_OF(c, struct opening, client)->left = true;
 }
 
-/* Its client comes back to a stream that ended, and never after a refusal ("Server-sent events",
- * "fail the connection"). */
+/* Send a retry delay and close the stream. An SSE client reconnects after a stream ends, but never
+ * after an HTTP error ("Server-sent events", "fail the connection"). */
 static void put_off(struct mcp *m, uint64_t connection)
 {
 	struct response *r = response_new(m, connection, MCP_2024_11_05);

@@ -1,9 +1,9 @@
-/* Requests of 2026-07-28: without sessions, each says its version and what its client is able to
- * do.
+/* Sessionless requests (MCP 2026-07-28). Each request carries its protocol version and client
+ * capabilities.
  *
- * What lasts is named: a request that asks its client something is kept in the replicated state,
- * and `requestState` brings the answers there, at any node. It is sealed: who changes a bit of it,
- * or sends it with another request, is refused. */
+ * A call that needs client input is kept in the replicated store. The `requestState` token
+ * identifies it, so the client can send its input responses to any node. The token is
+ * authenticated: it is rejected if it was modified or is sent with a different request. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,8 @@
 #include "mcp/headers.h"
 #include "upstream/upstream.h"
 
-enum { TTL_MS = 5000 }; /* lists may be kept for so long: changes are told besides */
+/* cache lifetime of results; changes are also announced by notifications */
+enum { TTL_MS = 5000 };
 
 static json_t *meta_of(const struct rpc_message *m, const char *key)
 {
@@ -32,7 +33,8 @@ bool modern_is(const struct http_head *head, const struct rpc_message *message)
 
 /* --- requestState ---------------------------------------------------------------------------- */
 
-/* What a request is about, and whose it is: answers belong to it alone. */
+/* Hash the request's method, target, arguments and principal. The digest binds a requestState token
+ * to this request. */
 static uint64_t binding_of(struct mcp *m, const json_t *root, const char *principal)
 {
 	const json_t *params = json_object_get(root, "params");
@@ -46,8 +48,9 @@ static uint64_t binding_of(struct mcp *m, const json_t *root, const char *princi
 	return digest;
 }
 
-/* A proxy that sends a request again, since its node died, says so by a key: the header of that
- * name (draft-ietf-httpapi-idempotency-key-header). False: it is no text. */
+/* Derive the ID of the request's internal session from its Idempotency-Key header, if present
+ * (draft-ietf-httpapi-idempotency-key-header). A proxy's retry after a node failure then finds the
+ * same journal. Returns false if the key is not UTF-8. */
 static bool find_home(struct response *r, const struct http_head *head)
 {
 	const struct http_text *key = http_header(head, "idempotency-key");
@@ -60,9 +63,9 @@ static bool find_home(struct response *r, const struct http_head *head)
 	return key == NULL || text != NULL;
 }
 
-/* --- Answers --------------------------------------------------------------------------------- */
+/* --- Responses ------------------------------------------------------------------------------- */
 
-/* Lists, and what is as constant, may be kept for a while. */
+/* Mark a list or other rarely changing result as cacheable. Returns result. */
 static json_t *keepable(json_t *result)
 {
 	(void)json_object_set_new(result, "ttlMs", json_integer(TTL_MS));
@@ -85,8 +88,8 @@ void modern_answer(struct response *r, json_t *result)
 	buf_close(&all);
 }
 
-/* Results of tools are long, and most of them need not be read for what is added. False: this one
- * has to be. */
+/* Fast path for tool results, which can be large: add the required fields and send the result
+ * without parsing it. Returns false, having sent nothing, if the response must be parsed. */
 static bool answer_text(struct response *r, struct bytes_view response)
 {
 	struct bytes_view result;
@@ -154,7 +157,7 @@ bool modern_covers(struct bytes_view questions, const json_t *answers)
 	return covers;
 }
 
-/* --- Is it sound? ---------------------------------------------------------------------------- */
+/* --- Request validation ---------------------------------------------------------------------- */
 
 static void refuse(struct mcp *m, uint64_t connection, const json_t *id, int error, const char *why,
                    json_t *data)
@@ -175,7 +178,8 @@ static bool is_same(const struct http_text *header, const char *text)
 	return header != NULL && text != NULL && http_text_is(header, text);
 }
 
-/* "=?base64?...?=": names that do not fit into a header. */
+/* Return true if header is text encoded as "=?base64?...?=", the form used for values that are not
+ * valid in a header. */
 static bool is_encoded(const struct http_text *header, const char *text)
 {
 	static const char begin[] = "=?base64?";
@@ -192,13 +196,14 @@ static bool is_encoded(const struct http_text *header, const char *text)
 	if (len % 4 != 0 || len / 4 * 3 > sizeof plain)
 		return false;
 	n = EVP_DecodeBlock(plain, (const uint8_t *)header->at + skip, (int)len);
-	/* It counts what only fills up. */
+	/* EVP_DecodeBlock() includes padding in the length it returns. */
 	for (size_t i = len; n > 0 && i > 0 && header->at[skip + i - 1] == '='; i--)
 		n--;
 	return n >= 0 && (size_t)n == strlen(text) && memcmp(plain, text, (size_t)n) == 0;
 }
 
-/* Headers say what the body does, so that proxies can choose by them. */
+/* Check that the MCP headers, which proxies use for routing, match the body. Returns an error
+ * message, or NULL if they match. */
 static const char *mismatch(const struct http_head *head, const struct rpc_message *message)
 {
 	const struct http_text *name = http_header(head, "mcp-name");
@@ -258,7 +263,8 @@ static bool is_value(const struct http_text *header, const json_t *value)
 	           : strtod(text, NULL) == json_number_value(value);
 }
 
-/* Arguments that are headers, too: those with x-mcp-header in the tool's schema. */
+/* Check that each argument marked x-mcp-header in the tool's schema matches its Mcp-Param header.
+ * Returns an error message, or NULL if all match. */
 static const char *wrong_parameter(const struct http_head *head, const struct rpc_message *message,
                                    const struct offer *offer)
 {
@@ -284,7 +290,7 @@ static const char *wrong_parameter(const struct http_head *head, const struct rp
 	return NULL;
 }
 
-/* --- What it asks for ------------------------------------------------------------------------- */
+/* --- Method dispatch ------------------------------------------------------------------------- */
 
 static void answer_list(struct response *r, const struct rpc_message *message, enum offer_kind kind)
 {
@@ -310,7 +316,8 @@ struct mcp_session modern_client(const struct rpc_message *message)
 	};
 }
 
-/* What the offer needs of its client, and it did not declare. NULL: nothing. To be released. */
+/* Return the capabilities that entry requires but the client did not declare, or NULL if there are
+ * none. The caller owns the reference. */
 static json_t *missing(const struct offer *offer, const struct rpc_message *message)
 {
 	const json_t *can = meta_of(message, MCP_META("clientCapabilities"));
@@ -331,15 +338,16 @@ static json_t *missing(const struct offer *offer, const struct rpc_message *mess
 	return NULL;
 }
 
-/* A client that comes back: it goes on where it was asked, or asks after a task. */
+/* A sessionless request that is waiting for a linearizable session read, in order to start a call,
+ * resume one with input responses or query a task. */
 struct back {
 	struct frontend_ask ask;
 	struct retained retained;
 	struct response *response;
 	struct mcp_session session;
 	struct place place;
-	json_t *root;              /* of a call that begins; owned; else NULL */
-	const struct offer *offer; /* ... for this; held */
+	json_t *root;              /* request of a new call, otherwise NULL; owned */
+	const struct offer *offer; /* target of a new call; holds a reference */
 };
 
 static void back_free(struct back *b)
@@ -369,7 +377,7 @@ static void on_home(struct frontend_ask *a, const struct port_reply *reply)
 		                "what was asked for is gone: its time is over");
 	else if (r->task != TASKS_NONE)
 		exchange_look(r, &b->session, (uint32_t)b->place.stream, s.next - 1);
-	else /* the question is asked again, unless it has answers to just that */
+	else /* replay the input request, unless the client has responded to it */
 		exchange_resume(
 		    r, &b->session,
 		    &(struct event_place){(uint32_t)b->place.stream, b->place.event - 1, -1});
@@ -408,7 +416,8 @@ void modern_not_able(struct response *r, json_t *lacks)
 	                     json_pack("{s:o}", "requiredCapabilities", lacks));
 }
 
-/* known: where what answers it remembers something for this client, if that is known. */
+/* Validate a call, then start it or resume it from its requestState. stored_owner is the node that
+ * runs this client's upstream instance, or 0 if unknown. */
 static void take_offer(struct response *r, json_t *root, const struct rpc_message *message,
                        const struct offer *offer, uint64_t known)
 {
@@ -424,7 +433,7 @@ static void take_offer(struct response *r, json_t *root, const struct rpc_messag
 	if (lacks != NULL) {
 		modern_not_able(r, lacks);
 	} else if (!mcp_has_good_arguments(r, root, offer)) {
-		/* it was told */
+		/* the error has already been sent */
 	} else if (state == NULL) {
 		r->task = tasks_wanted(offer, message) ? TASKS_CREATE : TASKS_NONE;
 		if (!offer->read_only)
@@ -460,8 +469,9 @@ static void on_confirmed(struct frontend_ask *a, const struct port_reply *reply)
 	back_free(b);
 }
 
-/* Nothing is done by a node that a majority does not confirm: it reads a session that is nobody's,
- * or says where a server lives that knows this client. */
+/* Issue a linearizable read before starting a call, so that a node without a quorum executes
+ * nothing. For a stateful provider, read the session that holds the placement of the client's
+ * instance; otherwise read a nonexistent session. */
 static void confirm(struct response *r, json_t *root, const struct offer *offer)
 {
 	const struct mcp_session client = {.version = MCP_2026_07_28};
@@ -571,7 +581,8 @@ void modern_post(struct mcp *m, uint64_t connection, const struct http_request *
 	r->asked_us = frontend_now_us(m->frontend);
 	r->id = json_incref(message.id);
 	if (!mcp_knows_tools(m)) {
-		/* It would hear that there is no such tool. A balancer sends it to another node. */
+		/* Return 503 rather than "unknown tool", so that a load balancer retries on another
+		 * node. */
 		response_refuse(r, 503, r->id, RPC_REFUSED, MCP_READS_TOOLS);
 		return;
 	}

@@ -1,5 +1,5 @@
-/* POST: a client's messages. First the session that they name is read, by a majority's word; then
- * each message is taken as what it is. */
+/* POST requests to the MCP endpoint. The session is looked up with a linearizable read, and then
+ * each JSON-RPC message is dispatched by type and method. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,17 +53,17 @@ bool retained_fits(const struct retained *r)
 	return r->mcp == NULL || r->mcp->retained_bytes <= RETAINED_BYTES_MAX + reserve;
 }
 
-/* One request of HTTP that waits for its session. */
+/* A POST request that is waiting for its session lookup. */
 struct post {
 	struct frontend_client client;
 	struct frontend_ask ask;
 	struct mcp *mcp;
 	struct session_id session;
 	char principal[MCP_PRINCIPAL_MAX];
-	bool old;        /* the client speaks 2024-11-05: its answers come on its stream */
-	bool named;      /* no other request is the same: it has an Idempotency-Key */
-	json_t *root;    /* owned: a message, or several */
-	json_t *message; /* in it: the one that is taken */
+	bool old;        /* MCP 2024-11-05: responses go to the session's SSE stream */
+	bool named;      /* the key uniquely identifies the request */
+	json_t *root;    /* a JSON-RPC message or batch; owned */
+	json_t *message; /* the message in root that is being dispatched */
 	struct retained retained;
 	int64_t asked_us;
 	struct speculation speculation;
@@ -85,9 +85,10 @@ static void on_gone(struct frontend_client *c)
 	post_free(p);
 }
 
-/* --- What providers answer ----------------------------------------------------------------- */
+/* --- Requests handled by providers ----------------------------------------------------------- */
 
-/* Of which an argument is to be completed; NULL: there is none such. */
+/* Return the prompt or resource template that a completion request refers to, or NULL if there is
+ * none. */
 static const struct offer *find_completed(const struct mcp *m, const json_t *params)
 {
 	const json_t *ref = json_object_get(params, "ref");
@@ -149,7 +150,7 @@ const struct offer *mcp_offer(const struct mcp *m, const json_t *root, int *ret_
 	if (name == NULL)
 		return NULL;
 	if (strlen(name) != json_string_length(json_object_get(params, asked[i].name)))
-		return NULL; /* it goes on behind a NUL */
+		return NULL; /* the name contains an embedded NUL */
 	if (asked[i].kind == OFFER_RESOURCE && strlen(name) > CATALOG_URI_MAX) {
 		*ret_code = RPC_INVALID_PARAMS;
 		*ret_why = "uri exceeds the limit of 8192 bytes";
@@ -173,7 +174,8 @@ static void answer(struct response *r, const json_t *id, const struct buf *resul
 	buf_close(&text);
 }
 
-/* An argument that a prompt needs and does not get; NULL: it has all. */
+/* Return the name of the first required prompt argument that is missing, or NULL if all are
+ * present. */
 static const char *find_missing(const struct offer *offer, const json_t *arguments)
 {
 	const json_t *known = json_object_get(offer->text, "arguments");
@@ -222,7 +224,7 @@ bool mcp_has_good_arguments(struct response *r, const json_t *root, const struct
 	return false;
 }
 
-/* --- What is answered at once ---------------------------------------------------------------- */
+/* --- Requests handled by the gateway --------------------------------------------------------- */
 
 static void answer_empty(struct response *r, const json_t *id)
 {
@@ -247,10 +249,11 @@ static void answer_list(struct response *r, const struct rpc_message *m, enum of
 	buf_close(&result);
 }
 
-/* completion/complete: values of a prompt's or template's argument that begin like this. */
+/* Handle completion/complete: return the values of a prompt or template argument that start with
+ * the given prefix. */
 void mcp_complete_argument(struct response *r, const struct rpc_message *m)
 {
-	enum { VALUES_MAX = 100 }; /* MCP, completion */
+	enum { VALUES_MAX = 100 }; /* limit from the MCP specification, "Completion" */
 	const json_t *argument = json_object_get(m->params, "argument");
 	const char *begin = json_string_value(json_object_get(argument, "value"));
 	const char *which = json_string_value(json_object_get(argument, "name"));
@@ -284,9 +287,9 @@ void mcp_complete_argument(struct response *r, const struct rpc_message *m)
 	buf_close(&result);
 }
 
-/* --- Messages ------------------------------------------------------------------------------- */
+/* --- Message dispatch ------------------------------------------------------------------------ */
 
-/* notifications/cancelled works at any node. */
+/* Handle notifications/cancelled. The call may be running on any node. */
 static void cancel(struct post *p, uint64_t connection, const struct mcp_session *s,
                    const struct port_session *session, const struct rpc_message *message)
 {
@@ -299,14 +302,16 @@ static void cancel(struct post *p, uint64_t connection, const struct mcp_session
 		rpc_put_value(&text, id);
 	if (id == NULL || exchange_cancel(p->mcp, &s->id, id) ||
 	    !records_with_id(*session, buf_view(&text), &stream))
-		mcp_done(p->mcp, connection, 202); /* what is unknown, or over, is no mistake */
+		/* unknown or finished calls are not errors */
+		mcp_done(p->mcp, connection, 202);
 	else
 		mcp_append(p->mcp, connection, &s->id, stream,
 		           &(struct record_event){.type = RECORD_CANCEL}, NULL);
 	buf_close(&text);
 }
 
-/* The answer to a question of ours, "STREAM-NUMBER", wherever that was asked. */
+/* Journal the client's response to an input request, which any node may have sent. Its ID has the
+ * form "STREAM-NUMBER". */
 static void take_response(struct post *p, uint64_t connection, const struct mcp_session *s,
                           const struct port_session *session, const struct rpc_message *message)
 {
@@ -317,7 +322,7 @@ static void take_response(struct post *p, uint64_t connection, const struct mcp_
 
 	if (id == NULL || !event_id_parse(id, strlen(id), &place) || place.number > UINT32_MAX ||
 	    !records_has(*session, place.stream)) {
-		mcp_done(p->mcp, connection, 202); /* it came too late, or is none of ours */
+		mcp_done(p->mcp, connection, 202); /* ignore late responses and unknown IDs */
 		return;
 	}
 	buf_init(&text, SIZE_MAX);
@@ -448,7 +453,7 @@ static void on_session(struct frontend_ask *a, const struct port_reply *reply)
 	struct post *p = CONTAINER_OF(a, struct post, ask);
 	const uint64_t connection = p->client.connection;
 	const json_t *id =
-	    json_object_get(p->root, "id"); /* a good one, or the root is no object */
+	    json_object_get(p->root, "id"); /* already validated; NULL for a batch */
 	struct port_session session;
 	struct mcp_session s;
 
@@ -497,7 +502,8 @@ static bool is_sound(struct mcp *m, uint64_t connection, const struct http_head 
 	return false;
 }
 
-/* Of a request within a session; which version that has is known anyway. */
+/* Send 400 and return false if MCP-Protocol-Version names an unsupported version. The header is
+ * optional, because the session stores the negotiated version. */
 static bool has_version(struct mcp *m, uint64_t connection, const struct http_head *head)
 {
 	const struct http_text *version = http_header(head, "mcp-protocol-version");
@@ -512,11 +518,10 @@ static bool has_version(struct mcp *m, uint64_t connection, const struct http_he
 
 static const char name_header[] = MCP_IDEMPOTENCY_KEY;
 
-/* A client who names each of its requests may send one again at any time, and gets the answer of
- * the first (draft-ietf-httpapi-idempotency-key-header). As part of the message the name goes into
- * its digest. Each message of a batch gets the key; their IDs keep the digests distinct. Returns
- * false if the key is not UTF-8.
- */
+/* Copy the Idempotency-Key header into the message, so that it is part of the message's digest. A
+ * client that retries with the same key gets the original response
+ * (draft-ietf-httpapi-idempotency-key-header). Each message of a batch gets the key; their IDs keep
+ * the digests distinct. Returns false if the key is not UTF-8. */
 static bool take_name(const struct http_head *head, json_t *root)
 {
 	const struct http_text *name = http_header(head, name_header);
@@ -535,7 +540,7 @@ static bool take_name(const struct http_head *head, json_t *root)
 	return ok;
 }
 
-/* For its session, which is read first. */
+/* Start the session lookup for a POST request. Processing continues in on_session_lookup(). */
 static void take(struct mcp *m, uint64_t connection, const struct http_head *head, json_t *root,
                  const char *principal, const struct session_id *session)
 {
@@ -567,7 +572,7 @@ static void take(struct mcp *m, uint64_t connection, const struct http_head *hea
 	p->speculation = speculation_begin(m, session, principal, root);
 }
 
-/* A message, or some. */
+/* Decode a single JSON-RPC message, or check the size of a batch. */
 static enum status read_message(json_t *root, struct rpc_message *ret, const char **ret_rule)
 {
 	const size_t n = json_array_size(root);
@@ -641,13 +646,13 @@ void mcp_post(struct mcp *m, uint64_t connection, const struct http_request *q,
 		return;
 	}
 	if (st != ST_OK)
-		/* Official clients take a 400 for the end of their session. */
+		/* The official SDK clients treat a 400 as the end of their session. */
 		mcp_refuse(m, connection, st == ST_LIMIT && message.id != NULL && !old ? 200 : 400,
 		           message.id, RPC_INVALID_REQUEST, rule);
 	else if (!old && json_is_object(root) && modern_is(&q->head, &message))
 		modern_post(m, connection, q, root, principal);
 	else if (!old && !has_version(m, connection, &q->head))
-		; /* it was told */
+		; /* the error has already been sent */
 	else if (!old && message.kind == RPC_REQUEST && json_is_object(root) &&
 	         strcmp(message.method, "initialize") == 0 &&
 	         http_header(&q->head, "mcp-session-id") == NULL)

@@ -1,4 +1,5 @@
-/* Answers to clients of MCP: one JSON text, or an event stream until nobody waits on it. */
+/* Responses to MCP clients: either a single JSON body or an SSE stream that stays open while it has
+ * subscribers. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -101,7 +102,7 @@ void response_begin(struct response *r)
 void response_event(struct response *r, const struct event_place *place, int retry_ms,
                     struct bytes_view data)
 {
-	const bool again = data.len == 0; /* a new id for a place that the client knows */
+	const bool again = data.len == 0; /* needs a unique ID for a position already sent */
 	struct frontend *f = r->mcp->frontend;
 	char salt[SESSION_ID_TEXT] = "";
 	char id[EVENT_ID_MAX];
@@ -128,7 +129,8 @@ void response_close(struct response *r)
 	if (r->open || !queue_empty(&r->waiting))
 		return;
 	frontend_detach(&r->client);
-	/* Who has no stream waited for a text that will not come. */
+	/* Without a stream, the client is waiting for a JSON response that will never be produced,
+	 * so send 202. */
 	if (r->streams)
 		mcp_end(r->mcp, r->client.connection);
 	else

@@ -1,11 +1,12 @@
-/* Answers that do not leave as one answer of HTTP: those to several messages in one array, which
- * MCP 2025-03-26 has ("Sending Messages to the Server"), and those that a client of 2024-11-05
- * hears on its event stream (legacy_sse.c). Whoever answers has a connection like any other. */
+/* Response sinks: destinations for responses that have no HTTP response of their own. They serve
+ * the elements of a JSON-RPC batch (MCP 2025-03-26, "Sending Messages to the Server") and the SSE
+ * stream of MCP 2024-11-05 (legacy_sse.c). Handlers address a sink by connection ID, like a real
+ * connection. */
 #include <stdlib.h>
 
 #include "gateway/internal.h"
 
-#define OUTLET (1ULL << 63) /* of a connection's number: those of sockets are counted from 1 */
+#define OUTLET (1ULL << 63) /* marks a connection ID as a sink; socket IDs count up from 1 */
 
 static struct outlet *outlet_of(uint64_t connection)
 {
@@ -80,7 +81,7 @@ void mcp_end(struct mcp *m, uint64_t connection)
 		end(o);
 }
 
-/* --- Several messages at once ---------------------------------------------------------------- */
+/* --- JSON-RPC batches ------------------------------------------------------------------------ */
 
 struct batch_outlet {
 	struct outlet outlet;
@@ -90,10 +91,10 @@ struct batch_outlet {
 struct batch {
 	struct frontend_client client;
 	struct mcp *mcp;
-	bool left;          /* the client did: the answers are for nobody */
-	bool streams;       /* one of them takes longer: each is an event */
-	size_t open;        /* outlets without an end */
-	struct buf answers; /* until then: each with its length before it */
+	bool left;          /* the client disconnected; responses are discarded */
+	bool streams;       /* a slow call switched the batch to SSE */
+	size_t open;        /* number of sinks that have not ended */
+	struct buf answers; /* length-prefixed responses, buffered unless streaming */
 	struct batch_outlet outlets[];
 };
 
@@ -125,7 +126,7 @@ static void on_tell(struct outlet *o, struct bytes_view message)
 		return;
 	}
 	if (message.len == 0)
-		return; /* a comment */
+		return; /* SSE keep-alive comment */
 	buf_u32(&b->answers, (uint32_t)message.len);
 	buf_bytes(&b->answers, message.at, message.len);
 }

@@ -12,46 +12,47 @@
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
-	char *authorities; /* config's; owned */
+	char *authorities; /* owned copy that config.ca_file points to */
 	struct uv_loop_s *loop;
 	CURLM *multi;
-	uv_timer_t timer; /* libcurl's */
+	uv_timer_t timer; /* drives libcurl's timeouts */
 	struct queue exchanges;
-	struct queue news; /* those of which there is something to tell */
+	struct queue news; /* transfers with callbacks to run */
 	bool paused;
-	bool finishing; /* it ends with the last exchange */
+	bool finishing; /* close after the last transfer finishes */
 };
 
+/* One in-flight HTTP request and its response. */
 struct exchange {
 	struct queue link;
-	struct queue news; /* in the client's, or alone */
+	struct queue news; /* in client->pending, or unlinked */
 	struct http_client *client;
-	void *arg; /* of who is told */
+	void *arg; /* callback argument; NULL disables the callbacks */
 	CURL *easy;
 	uint64_t name;
 	struct curl_slist *headers;
-	struct buf request; /* the body, if libcurl has no copy of it */
-	size_t sent;        /* so much of it */
-	bool headed;        /* all of the head is here, */
-	bool told;          /* ... and the owner knows */
-	size_t taken;       /* bytes of the body so far */
-	struct buf body;    /* ... that were not told yet */
-	bool held;          /* its owner wants it to be paused, */
-	bool paused;        /* ... and it is */
-	bool limited;       /* in its time */
+	struct buf request; /* request body, unless libcurl has its own copy */
+	size_t sent;        /* request body bytes passed to libcurl */
+	bool headed;
+	bool told;
+	size_t taken;       /* response body bytes so far */
+	struct buf body;    /* response data not yet passed to on_body */
+	bool held;          /* set by http_client_pause() */
+	bool paused;        /* libcurl has paused the transfer */
+	bool limited;
 	bool over;
 	CURLcode result;
 	char why[CURL_ERROR_SIZE];
 };
 
-/* libcurl's interest in one of its sockets. */
+/* A socket that the loop polls on behalf of libcurl. */
 struct socket {
 	uv_poll_t poll;
 	struct http_client *client;
 	curl_socket_t fd;
 };
 
-/* --- What came -------------------------------------------------------------------------------- */
+/* --- Response delivery ----------------------------------------------------------------------- */
 
 static void exchange_free(struct exchange *x)
 {
@@ -124,7 +125,7 @@ static const char *failure_text(const struct exchange *x)
 	return x->why[0] != '\0' ? x->why : curl_easy_strerror(x->result);
 }
 
-/* It is gone when it is over. */
+/* Run the transfer's pending callbacks, and free it if it has finished. */
 static void tell(struct exchange *x)
 {
 	const struct http_client_ops ops = x->client->ops;
@@ -143,7 +144,8 @@ static void tell(struct exchange *x)
 		exchange_free(x);
 }
 
-/* The owner only takes it in: no exchange comes or goes but by this. */
+/* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
+ * callbacks not starting or canceling transfers. */
 static void tell_all(struct http_client *c)
 {
 	struct queue *front;
@@ -174,7 +176,7 @@ static size_t on_header(char *bytes, size_t one, size_t len, void *arg)
 {
 	struct exchange *x = arg;
 
-	/* An empty line; behind 100 Continue and the like another head follows. */
+	/* An empty line ends the headers, but a 1xx response is followed by another set. */
 	if (one * len <= 2 && (bytes[0] == '\r' || bytes[0] == '\n') &&
 	    number(x, CURLINFO_RESPONSE_CODE) >= 200) {
 		x->headed = true;
@@ -209,7 +211,8 @@ static size_t on_request(char *room, size_t one, size_t len, void *arg)
 	return n;
 }
 
-/* libcurl wants to send it again. */
+/* libcurl rewinds the body in order to resend the request. Allow that only if none of the body has
+ * been read. */
 static int on_again(void *arg, curl_off_t at, int from)
 {
 	const struct exchange *x = arg;
@@ -219,7 +222,7 @@ static int on_again(void *arg, curl_off_t at, int from)
 	return x->sent == 0 ? CURL_SEEKFUNC_OK : CURL_SEEKFUNC_FAIL;
 }
 
-/* --- Its sockets and its timer ---------------------------------------------------------------- */
+/* --- libcurl sockets and timer --------------------------------------------------------------- */
 
 static void on_event(uv_poll_t *poll, int status, int events)
 {
@@ -287,12 +290,12 @@ static int on_timer(CURLM *multi, long wait_ms, void *arg)
 	return 0;
 }
 
-/* --- Requests --------------------------------------------------------------------------------- */
+/* --- Requests -------------------------------------------------------------------------------- */
 
-/* NULL: no memory. */
+/* Convert newline-separated headers to a libcurl list. Returns NULL if out of memory. */
 static struct curl_slist *header_list(const char *headers)
 {
-	/* Who has a large body would wait for an answer to this. */
+	/* Disable "Expect: 100-continue", which would delay large bodies. */
 	struct curl_slist *list = curl_slist_append(NULL, "Expect:");
 
 	while (list != NULL && *headers != '\0') {
@@ -309,7 +312,7 @@ static struct curl_slist *header_list(const char *headers)
 	return list;
 }
 
-/* Proxies of the environment are for other hosts. */
+/* Return true if url has a loopback host. Such requests bypass any proxy set in the environment. */
 static bool is_here(const char *url)
 {
 	CURLU *parts = curl_url();
@@ -325,7 +328,8 @@ static bool is_here(const char *url)
 	return here;
 }
 
-/* What shares a connection must not be sent again by it. */
+/* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
+ * so that libcurl cannot resend it. */
 static void describe_body(struct exchange *x, const struct http_client_request *q)
 {
 	CURL *e = x->easy;
@@ -366,7 +370,7 @@ static void describe(struct exchange *x, const struct http_client_request *q)
 {
 	CURL *e = x->easy;
 
-	/* With these arguments they fail only without memory, which the request shows then. */
+	/* These calls can only fail for lack of memory, which then shows up as a failed request. */
 	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, x);
 	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, x->why);
 	(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
@@ -450,12 +454,12 @@ void http_client_pause(struct http_client *c, const void *arg, bool pause)
 		x->paused = false;
 		(void)curl_easy_pause(x->easy, CURLPAUSE_CONT);
 	}
-	/* What it gave just now is told by the loop. */
+	/* Resuming may have buffered data. Deliver it from the event loop. */
 	if (!pause)
 		(void)uv_timer_start(&c->timer, on_time, 0, 0);
 }
 
-/* --- Its life --------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 static void client_free(struct http_client *c)
 {

@@ -1,6 +1,6 @@
-/* HTTP exchanges with servers, many at once: libcurl on the loop, with its connections kept.
+/* Asynchronous HTTP client: concurrent libcurl requests on a libuv loop, with connection reuse.
  *
- * Nothing is called from within a call: all that came is told by the loop. */
+ * Callbacks run only from the event loop, never from within a call to this API. */
 #ifndef HTTP_IO_CLIENT_H
 #define HTTP_IO_CLIENT_H
 
@@ -15,10 +15,11 @@ struct http_client;
 struct uv_loop_s;
 
 enum {
-	HTTP_CLIENT_SHORT_MAX = 64 << 10, /* bytes of a response that is never paused */
+	/* body bytes received before a response can be paused */
+	HTTP_CLIENT_SHORT_MAX = 64 << 10,
 };
 
-/* Of a response; what it does not have is "". */
+/* Status and selected headers of an HTTP response. Absent headers are empty strings. */
 struct http_client_head {
 	unsigned code;
 	const char *type;     /* Content-Type */
@@ -26,56 +27,65 @@ struct http_client_head {
 	const char *location; /* Location */
 };
 
-/* The first three are told to whom the request names. */
+/* HTTP client callbacks. on_headers, on_body and on_complete receive the request's arg and ID, and
+ * must not start or cancel requests. */
 struct http_client_ops {
-	/* Texts live until this returns. */
+	/* The response headers have arrived. The strings are valid only during the callback. */
 	void (*head)(void *arg, uint64_t exchange, const struct http_client_head *head);
 	void (*body)(void *arg, uint64_t exchange, const void *bytes, size_t len);
-	/* It is over. failure: NULL: the response is complete. sent: part of the request was. */
+	/* The request has finished. failure is an error message, or NULL if the response is
+	 * complete. sent is true if any part of the request was transmitted. */
 	void (*over)(void *arg, uint64_t exchange, const char *failure, bool sent);
-	/* All that came is told: exchanges may begin and be dropped now. NULL: that happens
-	 * elsewhere, and never in the three above. */
+	/* Called with batch_arg after all pending callbacks have run. It may start and cancel
+	 * requests. May be NULL. */
 	void (*told)(void *all);
 	void *all;
 };
 
+/* Connection settings for all requests of an HTTP client. */
 struct http_client_config {
-	int64_t connect_ms; /* to connect, TLS included */
-	/* Requests share connections, by HTTP/2 where the server has it. Else each may have one,
-	 * so that a lost one costs no other. */
+	int64_t connect_ms; /* includes the TLS handshake */
+	/* Multiplex requests over HTTP/2 if the server supports it. Otherwise concurrent requests
+	 * use separate connections, so that a lost connection affects only one. */
 	bool shares;
-	const char *authorities; /* file with certificates; NULL: those of this machine */
+	const char *authorities; /* CA certificate file; NULL uses the system trust store */
 };
 
+/* An outgoing HTTP request, passed to http_client_send(). */
 struct http_client_request {
-	uint64_t exchange; /* its name: not 0, and of no other one */
-	void *arg;         /* of who is told; NULL: nobody is */
+	uint64_t exchange; /* chosen by the caller; unique and nonzero */
+	void *arg;         /* callback argument; NULL disables the callbacks */
 	const char *method;
 	const char *url;
-	const char *headers; /* "Name: value\n", each */
+	const char *headers; /* one "Name: value\n" line per header */
 	struct bytes_view body;
-	int64_t time_ms; /* that it may take; 0: any */
-	bool once;       /* never sent a second time. A connection that was kept may turn out to be
-	                    closed,       and then HTTP allows that for others */
+	int64_t time_ms; /* for the whole request; 0 means no limit */
+	/* never resend the request, even if a reused connection turns out to be closed */
+	bool once;
 };
 
-/* Copies all. ST_NOMEM. */
+/* Create an HTTP client on loop, copying config and ops. Returns ST_OK or ST_NOMEM. Release it with
+ * http_client_close(). */
 CHECKED enum status http_client_open(struct uv_loop_s *loop,
                                      const struct http_client_config *config,
                                      const struct http_client_ops *ops, struct http_client **ret);
-/* Copies all. What is wrong with it is told as its failure. ST_NOMEM: it has not begun. */
+/* Start an HTTP request, copying all of its data. Returns ST_NOMEM if it could not be started. All
+ * other errors, including an invalid request, are reported through on_complete. */
 CHECKED enum status http_client_ask(struct http_client *c,
                                     const struct http_client_request *request);
-/* It is not heard of any more. No effect when it is over. */
+/* Cancel a request. No further callbacks run for it. Does nothing if it has already finished. */
 void http_client_drop(struct http_client *c, uint64_t exchange);
-/* The same for all that are told to arg. */
+/* Cancel all requests whose callback argument is arg. No further callbacks run for them. */
 void http_client_forget(struct http_client *c, const void *arg);
-/* true: read no more of long responses until it is false. arg: only of those that are told to it;
- * NULL: of all. */
+/* Pause or resume reading responses, for backpressure. Applies to the requests whose callback
+ * argument is arg, or to the whole client if arg is NULL. The first HTTP_CLIENT_PAUSE_THRESHOLD
+ * bytes of each body are always read. */
 void http_client_pause(struct http_client *c, const void *arg, bool pause);
-/* Ends all; the memory goes with the loop's next turns. NULL: none. */
+/* Cancel all requests and close the client. Its memory is freed on a later loop iteration. c may be
+ * NULL. */
 void http_client_close(struct http_client *c);
-/* The same, but requests with a time limit come to their end first. Nothing is told any more. */
+/* Close the client once the requests that have a timeout have finished. Other requests are canceled
+ * immediately, and no further callbacks run. c may be NULL. */
 void http_client_finish(struct http_client *c);
 
 #endif

@@ -12,29 +12,29 @@
 #include "net/tcp_request.h"
 
 enum {
-	CLIENTS = 256, /* lists, by the connection's number */
+	CLIENTS = 256, /* hash buckets, keyed by connection ID */
 	CHECK_QUESTION_MAX = 128,
-	CHECK_ANSWER_MAX = 4096, /* of which the first words count */
+	CHECK_ANSWER_MAX = 4096, /* only the start of the response is examined */
 };
 
-/* A client whose request is not answered to the end. */
+/* A client connection with a request in progress. */
 struct client {
 	struct balancer *balancer;
 	struct queue link;
 	uint64_t connection;
 	struct buf request;
-	struct errand *errand; /* NULL: all had it, and it waits */
-	unsigned server;       /* who has it */
-	uint32_t tried;        /* who had it */
+	struct errand *errand; /* NULL while waiting to retry all backends */
+	unsigned server;       /* index of the current backend */
+	uint32_t tried;        /* bitmask of the backends already tried */
 	uint64_t since_ms;
-	bool answered; /* ... in part */
+	bool answered;
 };
 
 struct check {
 	struct balancer *balancer;
-	struct errand *errand; /* NULL: none is under way */
+	struct errand *errand; /* NULL if no check is in progress */
 	struct buf answer;
-	unsigned turns; /* since it began */
+	unsigned turns; /* timer ticks since the check started */
 };
 
 struct balancer {
@@ -44,10 +44,10 @@ struct balancer {
 	struct http_server *http;
 	uv_timer_t timer;
 	struct balance balance;
-	struct buf question; /* of a check */
+	struct buf question; /* GET /readyz */
 	struct check checks[BALANCE_SERVERS_MAX];
 	struct queue clients[CLIENTS];
-	uint64_t seed; /* with a number it names a request */
+	uint64_t seed; /* random prefix of generated idempotency keys */
 	uint64_t requests;
 	uint8_t chunk[ERRAND_READ_MAX];
 };
@@ -58,7 +58,7 @@ static int64_t now_us(void *arg)
 	return (int64_t)(uv_hrtime() / 1000);
 }
 
-/* --- Requests --------------------------------------------------------------------------------- */
+/* --- Request forwarding ---------------------------------------------------------------------- */
 
 static void client_free(struct client *c)
 {
@@ -86,7 +86,7 @@ static struct client *client_find(struct balancer *b, uint64_t connection)
 static void on_came(void *arg, const uint8_t *bytes, size_t len);
 static void on_over(void *arg);
 
-/* To the next server, or wait. */
+/* Send the request to the next backend. If all have been tried, the timer retries it later. */
 static void client_go(struct client *c)
 {
 	struct balancer *b = c->balancer;
@@ -189,9 +189,9 @@ static void on_drained(void *arg, uint64_t connection)
 		errand_pause(c->errand, false);
 }
 
-/* --- Servers ---------------------------------------------------------------------------------- */
+/* --- Health checks and retries --------------------------------------------------------------- */
 
-/* Each client that this is meant for may be gone after it. */
+/* Call visit for every client. The callback may free the client it is given. */
 static void each_client(struct balancer *b, void (*act)(struct client *c, unsigned server),
                         unsigned server)
 {
@@ -204,7 +204,8 @@ static void each_client(struct balancer *b, void (*act)(struct client *c, unsign
 	}
 }
 
-/* Their clients come again, or do not even notice. */
+/* Detach the client from an unhealthy backend. Its request is retried transparently unless the
+ * response has started, in which case the client must reconnect. */
 static void leave(struct client *c, unsigned server)
 {
 	if (c->errand != NULL && c->server == server)
@@ -255,7 +256,7 @@ static void check_begin(struct check *k)
 
 	k->turns = 0;
 	buf_init(&k->answer, CHECK_ANSWER_MAX);
-	/* Without a descriptor now there is perhaps one at the next turn. */
+	/* If no file descriptor is available, try again on the next tick. */
 	if (errand_begin(b->loop, &b->config.servers[k - b->checks], &b->question, &ops,
 	                 &k->errand) != ST_OK)
 		k->errand = NULL;
@@ -276,7 +277,7 @@ static void on_timer(uv_timer_t *timer)
 	each_client(b, go_on, b->balance.n);
 }
 
-/* --- Its life --------------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 enum status balancer_open(struct uv_loop_s *loop, const struct balancer_config *config,
                           const struct balancer_ops *ops, struct balancer **ret)
@@ -330,7 +331,7 @@ static void drop(struct client *c, unsigned server)
 	client_free(c);
 }
 
-/* The loop's end says it, too. */
+/* Nothing to do: the owner waits for the event loop to exit. */
 static void on_http_closed(void *arg)
 {
 	(void)arg;

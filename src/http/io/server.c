@@ -12,44 +12,44 @@
 #include "net/socket.h"
 
 enum {
-	LOANED_PART = 4,            /* of the places are never kept, when there are few */
-	ROOM = HTTP_AHEAD_MAX / 2,  /* with no more than that unsent, a stream has room again */
-	HEAVY = 4 * HTTP_AHEAD_MAX, /* worth cutting short when memory is short */
+	LOANED_PART = 4,            /* with a low limit, 1/4 of the slots stay evictable */
+	ROOM = HTTP_AHEAD_MAX / 2,  /* unsent bytes at which on_drain fires */
+	HEAVY = 4 * HTTP_AHEAD_MAX, /* smallest buffer worth shedding */
 };
 
 struct peer {
 	struct http_socket socket;
 	struct http_server *server;
-	struct queue ready;  /* in the server's, or alone */
-	struct queue due;    /* in one of the server's, or alone */
-	enum http_wait wait; /* due: for this, since then */
+	struct queue ready;  /* in server->ready, or unlinked */
+	struct queue due;    /* in one of server->timeouts, or unlinked */
+	enum http_wait wait; /* what the server has been waiting for since since_us */
 	int64_t since_us;
 	struct place place;
 	struct http_conn conn;
-	size_t held; /* by conn, as the server counts it */
-	bool asked;  /* the owner has the request, or its stream */
-	bool full;   /* ... and waits for room */
+	size_t held; /* this connection's share of server->buffered */
+	bool asked;  /* the application owns the request or its stream */
+	bool full;   /* the application is waiting for on_drain */
 	bool closing;
-	bool local; /* it is on this host */
+	bool local; /* connected from a loopback address */
 };
 
 struct http_server {
 	struct uv_loop_s *loop;
-	struct listener *listener; /* NULL: it takes no new connections */
+	struct listener *listener; /* NULL once the server stops accepting */
 	struct places *places;
 	struct http_server_config config;
 	unsigned places_max;
-	unsigned kept_max;  /* of them */
-	uv_timer_t tick;    /* runs while somebody is connected */
-	uv_idle_t turn;     /* run() when the loop comes round */
-	uv_timer_t rest;    /* runs while the loop is for others */
-	struct queue ready; /* peers that may have something to do, by turns */
-	/* Peers that have to do something, by what that is; who began first is in front. */
+	unsigned kept_max;  /* slots that may be protected from eviction */
+	uv_timer_t tick;    /* checks timeouts while any connection is open */
+	uv_idle_t turn;     /* runs the ready queue on the next loop iteration */
+	uv_timer_t rest;    /* active while the server yields the loop */
+	struct queue ready; /* clients that may have work, served round-robin */
+	/* Clients that the server is waiting for: one queue per kind of wait, oldest first. */
 	struct queue due[HTTP_WAITS];
-	int64_t spent_us; /* on peers, since the last rest */
-	bool running;     /* inside run(): what it calls does not enter again */
+	int64_t spent_us; /* time spent serving clients since the last pause */
+	bool running;     /* prevents reentry into run_ready_queue() */
 	struct http_server_ops ops;
-	size_t held; /* memory of all connections */
+	size_t held; /* buffer bytes of all connections */
 	uint64_t displaced;
 	uint64_t refused;
 	uint64_t shed;
@@ -57,7 +57,7 @@ struct http_server {
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
-	uint8_t chunk[HTTP_READ_MAX]; /* what is read */
+	uint8_t chunk[HTTP_READ_MAX]; /* shared by all connections */
 };
 
 static int64_t now_of(const struct http_server *s)
@@ -102,8 +102,8 @@ static void peer_close(struct peer *p)
 
 static void on_event(uv_poll_t *poll, int status, int events);
 
-/* What is waited for next, by the loop and by us: so a peer is found when it takes too long; and
- * what its place is worth to others meanwhile. */
+/* Update the client's poll events, timeout queue and eviction rank to match its connection
+ * state. */
 static void settle(struct peer *p)
 {
 	static const enum place_rank ranks[HTTP_WAITS] = {
@@ -120,7 +120,7 @@ static void settle(struct peer *p)
 		return;
 	http_socket_wait(&p->socket, &p->conn, on_event);
 	wait = http_conn_waits(&p->conn, &since_us);
-	/* Who is in the queue waits for us, whatever it has sent. */
+	/* A client in the ready queue is waiting for the server, so it does not count as slow. */
 	rank = queue_empty(&p->ready) ? ranks[wait] : PLACE_BUSY;
 	if (wait != p->wait || since_us != p->since_us) {
 		queue_remove(&p->due);
@@ -136,7 +136,7 @@ static void settle(struct peer *p)
 	places_move(s->places, &p->place, rank, (rank >= PLACE_BUSY ? now_of(s) : since_us) / 1000);
 }
 
-/* Its turn shall come. */
+/* Add the client to the ready queue unless it is already there. */
 static void make_ready(struct peer *p)
 {
 	if (!p->closing && queue_empty(&p->ready))
@@ -150,7 +150,7 @@ static void on_event(uv_poll_t *poll, int status, int events)
 	struct peer *p = poll->data;
 	struct http_server *s = p->server;
 
-	/* Who hangs up while it is served and not read, has left without reading its answer. */
+	/* A hangup while a request is being served means that the client abandoned the response. */
 	if (status != 0 || (events & UV_DISCONNECT) != 0 ||
 	    ((events & UV_READABLE) != 0 &&
 	     !http_socket_receive(&p->socket, &p->conn, now_of(s), s->chunk)))
@@ -160,7 +160,7 @@ static void on_event(uv_poll_t *poll, int status, int events)
 	run(s);
 }
 
-/* The head of a request is there: the owner decides. */
+/* Pass the request headers to the application, which sets limits or responds immediately. */
 static void decide(struct peer *p)
 {
 	struct http_server *s = p->server;
@@ -194,7 +194,8 @@ static void ask(struct peer *p)
 	s->ops.request(s->ops.arg, p->place.number, p->conn.request);
 }
 
-/* Large ones make room when all together hold too much. */
+/* Update the memory accounting, and shed this connection if it is large and the total exceeds the
+ * limit. */
 static void weigh(struct peer *p)
 {
 	struct http_server *s = p->server;
@@ -209,7 +210,7 @@ static void weigh(struct peer *p)
 	make_ready(p);
 }
 
-/* Let the owner see how far its request is; he may answer at once, within this. */
+/* Parse buffered input and invoke the application's callbacks, which may respond synchronously. */
 static void present(struct peer *p)
 {
 	const struct http_server *s = p->server;
@@ -225,7 +226,7 @@ static void present(struct peer *p)
 		ask(p);
 }
 
-/* A request at most, and what can be sent. */
+/* Process at most one request, then send as much output as the socket accepts. */
 static void serve(struct peer *p)
 {
 	struct http_server *s = p->server;
@@ -265,7 +266,7 @@ static void on_rested(uv_timer_t *timer)
 	run(timer->data);
 }
 
-/* Its slice of time is over: the others on the loop have to have a turn. */
+/* Yield to other work on the event loop at the end of a time slice. */
 static void pause_running(struct http_server *s)
 {
 	s->spent_us = 0;
@@ -277,7 +278,8 @@ static void pause_running(struct http_server *s)
 	(void)uv_timer_start(&s->rest, on_rested, HTTP_REST_MS, 0);
 }
 
-/* Serve one after the other, a request each: a peer can send thousands of requests at once. */
+/* Serve ready clients round-robin, one request each, because a client can pipeline thousands of
+ * requests. */
 static void run(struct http_server *s)
 {
 	struct queue *front;
@@ -299,8 +301,8 @@ static void run(struct http_server *s)
 		pause_running(s);
 }
 
-/* The owner's request or stream; NULL: it is gone, or will be. What he does takes effect in the
- * loop's next turn, all at once. */
+/* Find a connection whose request the application owns, and schedule it so that its output is sent
+ * in one batch on the next loop iteration. Returns NULL if the connection is closed or closing. */
 static struct peer *owned(struct http_server *s, uint64_t connection)
 {
 	struct place *place = places_find(s->places, connection);
@@ -324,7 +326,7 @@ void http_server_answer(struct http_server *s, uint64_t connection,
 	if (p == NULL)
 		return;
 	p->asked = false;
-	/* It may have been cut off meanwhile. */
+	/* The request may have been aborted in the meantime. */
 	if (p->conn.state == HTTP_CONN_ASKED || p->conn.state == HTTP_CONN_DECIDE)
 		http_conn_answer(&p->conn, now_of(s), answer);
 }
@@ -375,7 +377,8 @@ bool http_server_is_local(const struct http_server *s, uint64_t connection)
 	return place != NULL && CONTAINER_OF(place, struct peer, place)->local;
 }
 
-/* Those whose time is over. Each queue has them in that order, so the others cost nothing. */
+/* Handle expired timeouts. Each queue is in deadline order, so the scan stops at the first
+ * unexpired client. */
 static void on_tick(uv_timer_t *timer)
 {
 	struct http_server *s = timer->data;
@@ -390,7 +393,7 @@ static void on_tick(uv_timer_t *timer)
 				break;
 			queue_remove(&p->due);
 			p->wait = HTTP_WAIT_NONE;
-			/* Who is in the queue has done its part. */
+			/* Do not time out a client that is waiting for the server. */
 			if (queue_empty(&p->ready))
 				http_conn_tick(&p->conn, now_us);
 			make_ready(p);
@@ -460,7 +463,7 @@ static unsigned smaller(unsigned a, unsigned b)
 	return a < b ? a : b;
 }
 
-/* Accept on a socket. Takes it on success. */
+/* Create a server on the listening socket fd. Takes ownership of fd on success. */
 static enum status serve_on(struct uv_loop_s *loop, int fd, const struct http_server_config *config,
                             const struct http_server_ops *ops, struct http_server **ret)
 {
@@ -492,7 +495,7 @@ static enum status serve_on(struct uv_loop_s *loop, int fd, const struct http_se
 		http_server_free(s);
 		return st;
 	}
-	/* These do not fail. */
+	/* These libuv initializers cannot fail. */
 	(void)uv_timer_init(loop, &s->tick);
 	(void)uv_timer_init(loop, &s->rest);
 	(void)uv_idle_init(loop, &s->turn);

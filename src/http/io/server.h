@@ -1,19 +1,21 @@
-/* An HTTP server: connections of http/conn.h on one listening socket, on any loop.
+/* HTTP server that drives http/conn.h connections from one listening socket on a libuv loop.
  *
- * Knows no paths. The owner decides about each request when its head is there, gets it when all of
- * it is, and answers now or later, whole or in pieces. It is told at once when the client is gone
- * meanwhile. The owner's functions are called by the loop alone, never from within a call of his.
+ * The server does no routing. The application accepts or rejects each request when its headers
+ * arrive, receives it once the body is complete, and responds immediately or later, in full or as a
+ * stream. It is notified as soon as the client disconnects. Callbacks run only from the event loop,
+ * never from within a call made by the application.
  *
- * Who gets a place is decided by net/conn_limiter.h. Requests whose answer may take long keep
- * theirs until it ended, and are answered with 503 when too many do: nobody displaces a stream.
- * Some places are never kept, so that a probe gets through whatever the others do: there, newcomers
- * displace who is idle; when nobody is, who takes its time with its head; then who keeps us waiting
- * with its body or by not taking its answer; and when all are being served, one of these.
+ * Admission is controlled by net/conn_limiter.h. Long-running requests, such as streams, are
+ * protected from eviction until they finish, and are rejected with 503 when there are too many.
+ * Some slots are never protected, so that health probes always get through. A new connection
+ * evicts, in order of preference, an idle connection, one that is slow to send its headers, one
+ * that is slow to send its body or read its response, and finally one that is being served.
  *
- * The loop may also carry heartbeats: connections take turns of one request, and after a slice of
- * time all of them rest, however much is waiting. Where it carries nothing else they do not.
+ * The loop may also carry heartbeats. Connections are therefore served round-robin, one request at
+ * a time, and the server pauses after each time slice regardless of its backlog. It does not pause
+ * on a dedicated loop.
  *
- * Not encrypted: TLS is a proxy's. */
+ * TLS is not supported; terminate it at a reverse proxy. */
 #ifndef HTTP_IO_SERVER_H
 #define HTTP_IO_SERVER_H
 
@@ -28,88 +30,107 @@ struct uv_loop_s;
 struct http_server;
 
 enum {
-	HTTP_PLACES_LOANED = 256, /* probes, scrapers, and newcomers who did not ask yet */
+	HTTP_PLACES_LOANED = 256, /* for probes, scrapers and new connections */
 	HTTP_CONNECTIONS_MAX = 60000,
-	HTTP_HELD_MAX = 256 * 1024 * 1024, /* memory for what all of them send and were sent; beyond
-	                                      it, large requests and answers are cut short */
-	HTTP_TICK_MS = 250,                /* how late a slow peer may be found */
-	HTTP_SLICE_US = 2000, /* on requests at a time: a tenth of a heartbeat's interval */
-	HTTP_REST_MS = 2,     /* for the others on the loop: half of its time is theirs */
+	/* total buffer bytes above which large requests and responses are aborted */
+	HTTP_HELD_MAX = 256 * 1024 * 1024,
+	HTTP_TICK_MS = 250,                /* interval between timeout checks */
+	HTTP_SLICE_US = 2000, /* work between pauses; 1/10 of the heartbeat interval */
+	HTTP_REST_MS = 2,     /* leaves half of the loop's time for other work */
 };
 
+/* Listen address, connection limit and scheduling mode of an HTTP server. */
 struct http_server_config {
-	const char *interface; /* address of this host, IPv4 or IPv6; "": all */
+	const char *interface; /* local IPv4 or IPv6 address; "" for all interfaces */
 	uint16_t port;
-	unsigned connections; /* that may keep their places; fewer where descriptors are few */
-	bool alone;           /* nobody else on the loop is in a hurry: it does not rest */
+	/* limit on long-running requests; reduced if file descriptors are scarce */
+	unsigned connections;
+	bool alone;           /* no latency-sensitive work shares the loop, so never pause */
 };
 
+/* Application callbacks of an HTTP server, called on its event loop. connection is the ID to pass
+ * to the response functions. */
 struct http_server_ops {
 	void *arg;
-	/* The head of a request is there. Set its terms, or answer now: then nothing more of it is
-	 * taken. */
+	/* Called when the request headers have arrived. Either set the request's limits in *ret, or
+	 * respond immediately, in which case the rest of the request is not delivered. */
 	void (*head)(void *arg, uint64_t connection, const struct http_head *head,
 	             struct http_terms *ret);
-	/* All of it is there. Answer it exactly once, now or later; it lives until then. */
+	/* Called when the whole request has arrived. Respond exactly once, now or later; request
+	 * remains valid until then. */
 	void (*request)(void *arg, uint64_t connection, const struct http_request *request);
-	/* The connection ended while its request was not answered, or its stream had not ended.
-	 * NULL: nobody wants to know. */
+	/* Called if the connection closes before the application has responded or ended its stream.
+	 * May be NULL. */
 	void (*gone)(void *arg, uint64_t connection);
-	/* A stream has room again, after http_server_write() said that it has none. May be NULL. */
+	/* Called when a stream can accept more data after http_server_write() returned false. May
+	 * be NULL. */
 	void (*drained)(void *arg, uint64_t connection);
-	int64_t (*now_us)(void *arg); /* a monotonic clock */
+	int64_t (*now_us)(void *arg); /* returns monotonic time in microseconds */
 };
 
-/* Listen. ST_EXISTS: the port is in use; ST_INVALID: the address is not of this machine; ST_IO;
- * ST_NOMEM. Copies. */
+/* Create an HTTP server on loop and start listening. config and ops are copied. Returns ST_EXISTS
+ * if the port is in use, ST_INVALID if the address is not local, ST_IO or ST_NOMEM. */
 CHECKED enum status http_server_open(struct uv_loop_s *loop,
                                      const struct http_server_config *config,
                                      const struct http_server_ops *ops, struct http_server **ret);
 
-/* A second one for the same port, on another loop that turns while the first one's does not. In
- * the loop's thread; `of` is left alone meanwhile. ST_IO, ST_NOMEM. */
+/* Create a second server on the listening socket of primary, so that another loop can serve
+ * requests while primary's loop is blocked. Call it on the new loop's thread; primary must not be
+ * used concurrently. Returns ST_IO or ST_NOMEM on failure. */
 CHECKED enum status http_server_share(const struct http_server *of, struct uv_loop_s *loop,
                                       const struct http_server_ops *ops, struct http_server **ret);
 
-/* Take no new connections: they wait for whoever else listens. */
+/* Stop accepting connections; existing ones stay open. New connections are left to any other server
+ * that shares the listening socket. */
 void http_server_leave(struct http_server *s);
 
 /* Close the keep-alive connections that are between requests (RFC 9112, 9.5). Call it on the
  * server's loop, but not from one of its callbacks. */
 void http_server_close_idle(struct http_server *s);
 
-/* These borrow, and have no effect when the connection is gone. */
 
-/* Answer a connection's request. */
+/* Send a complete response to the pending request on a connection. The response is borrowed only
+ * for this call. Does nothing if the connection has closed. */
 void http_server_answer(struct http_server *s, uint64_t connection,
                         const struct http_answer *answer);
-/* ... in pieces: its head and first piece, more of them, the end. Without a type in its head it is
- * an event stream. */
+/* Start a streaming response by sending the headers and initial body in head. The content type
+ * defaults to text/event-stream. Continue with http_server_write() and http_server_end_stream().
+ * Does nothing if the connection has closed. */
 void http_server_begin(struct http_server *s, uint64_t connection, const struct http_answer *head);
-/* ... with somebody else's answer, head and all, which is written as it is. */
+/* Start relaying another server's response. The bytes given to http_server_write(), including the
+ * status line and headers, are sent unchanged. Does nothing if the connection has closed. */
 void http_server_pass(struct http_server *s, uint64_t connection);
-/* False: more than HTTP_AHEAD_MAX bytes wait for the client. Wait for drained() or gone(); beyond
- * HTTP_OUT_MAX the connection is closed. */
+/* Copy bytes to the output of a streaming response. Returns false if the connection has closed or
+ * more than HTTP_AHEAD_MAX bytes are unsent; the caller should then wait for on_drain or
+ * on_disconnect. The connection is closed if its backlog exceeds HTTP_OUT_MAX. */
 bool http_server_write(struct http_server *s, uint64_t connection, const void *bytes, size_t len);
+
+/* Finish a streaming or passthrough response. Does nothing if the connection has closed. */
 void http_server_end(struct http_server *s, uint64_t connection);
 
-/* Is the client on this host? False also when it is gone. */
+/* Return true if the connection is still open and comes from a loopback address. */
 bool http_server_is_local(const struct http_server *s, uint64_t connection);
 
+/* Connection statistics of an HTTP server. The counters are totals since it was opened. */
 struct http_server_counts {
-	uint64_t connections; /* open now */
-	uint64_t places;      /* for so many */
-	uint64_t displaced;   /* closed for others, because all places were taken */
-	uint64_t refused;     /* closed at once, or answered 503: memory or places were short */
-	uint64_t shed;        /* of these: memory */
-	uint64_t busiest; /* who has most places that are not kept, as address_network() has it */
+	uint64_t connections; /* currently open */
+	uint64_t places;
+	uint64_t displaced;   /* closed to admit others at the connection limit */
+	uint64_t refused;     /* closed on accept or sent 503, for lack of memory or slots */
+	uint64_t shed;        /* rejections caused by the buffer memory limit */
+	uint64_t busiest; /* address_network() value with the most evictable connections */
 	uint64_t busiest_places;
 };
+
+/* Store the server's current connection statistics in *ret. */
 void http_server_counts(const struct http_server *s, struct http_server_counts *ret);
 
-/* Send what can be sent at once and hang up, without calling gone(); closed_cb when all handles are
- * closed; then http_server_free(). */
+/* Start shutting down: send what can be sent without blocking and close all connections, without
+ * calling on_disconnect. closed_cb runs once all handles are closed, after which the server may be
+ * freed. */
 void http_server_close(struct http_server *s, void (*closed_cb)(void *arg), void *arg);
+
+/* Free a server after http_server_close() has completed. Accepts NULL. */
 void http_server_free(struct http_server *s);
 
 #endif

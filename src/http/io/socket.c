@@ -33,14 +33,14 @@ bool http_socket_receive(struct http_socket *k, struct http_conn *c, int64_t now
 	return true;
 }
 
-/* The last answer is sent: who reads to the end shall not wait until we have heard all that the
- * peer has to say. */
+/* Half-close after the final response, so that a client reading until EOF need not wait for the
+ * server to drain its input. */
 static void finish(struct http_socket *k)
 {
 	if (k->finished)
 		return;
 	k->finished = true;
-	(void)shutdown(k->fd, SHUT_WR); /* fails when the peer is gone */
+	(void)shutdown(k->fd, SHUT_WR); /* fails if the client has disconnected */
 }
 
 bool http_socket_send(struct http_socket *k, struct http_conn *c, int64_t now_us)
@@ -74,7 +74,7 @@ void http_socket_wait(struct http_socket *k, const struct http_conn *c, uv_poll_
 	if (events == k->events)
 		return;
 	k->events = events;
-	/* Neither fails with such arguments. */
+	/* Neither call can fail with these arguments. */
 	if (events == 0)
 		(void)uv_poll_stop(&k->poll);
 	else

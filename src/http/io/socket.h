@@ -1,7 +1,7 @@
-/* The socket of one connection of http/conn.h: its bytes, and what the loop waits for.
+/* Socket I/O for one http/conn.h connection.
  *
- * It is polled rather than read by libuv: so the end of a client is heard while nothing is read
- * from it, nothing is copied that waits to be sent, and a quiet connection costs few bytes. */
+ * The socket is polled instead of being wrapped in a libuv stream. This detects disconnects while
+ * reading is paused, avoids copying pending output, and keeps idle connections small. */
 #ifndef HTTP_IO_SOCKET_H
 #define HTTP_IO_SOCKET_H
 
@@ -10,25 +10,31 @@
 
 #include "http/conn.h"
 
+/* Nonblocking socket of an HTTP connection and its libuv poll state. */
 struct http_socket {
-	uv_poll_t poll; /* its data is the owner's */
+	uv_poll_t poll; /* poll.data is for the caller's use */
 	int fd;
-	int events;    /* that are waited for */
-	bool finished; /* the peer was told that nothing more comes */
+	int events;    /* libuv events currently polled for */
+	bool finished; /* shutdown(SHUT_WR) has been called */
 };
 
-/* Takes fd on success. ST_IO. */
+/* Initialize a zeroed sock to poll fd on loop. Takes ownership of fd on success; returns ST_IO on
+ * failure. */
 CHECKED enum status http_socket_open(struct http_socket *k, struct uv_loop_s *loop, int fd);
-/* closed_cb comes from the loop; then the memory may go. */
+/* Close the socket. sock must remain allocated until the event loop calls closed_cb. */
 void http_socket_close(struct http_socket *k, uv_close_cb closed_cb);
 
-/* Read once, through chunk, of HTTP_READ_MAX bytes; send what there is. False: it is broken. */
+/* Read once from the socket and feed the data, or EOF, to connection c. read_buf is scratch space
+ * of HTTP_READ_MAX bytes. Returns false on a socket error. */
 bool http_socket_receive(struct http_socket *k, struct http_conn *c, int64_t now_us,
                          uint8_t *chunk);
+
+/* Send the pending output of connection c until the socket would block. Shuts down the write side
+ * after the final response. Returns false on a socket error. */
 bool http_socket_send(struct http_socket *k, struct http_conn *c, int64_t now_us);
 
-/* Wait for what the connection can use now. While its end would mean that it left, wait for that in
- * any case: event_cb hears of it as UV_DISCONNECT when nothing is read. */
+/* Poll for the events that connection c can currently handle. If reading is paused while the client
+ * awaits a response, a hangup is still reported to event_cb as UV_DISCONNECT. */
 void http_socket_wait(struct http_socket *k, const struct http_conn *c, uv_poll_cb event_cb);
 
 #endif

@@ -9,7 +9,7 @@
 #include "mcp/client/internal.h"
 #include "mcp/protocol.h"
 
-/* --- What comes out ------------------------------------------------------------------------ */
+/* --- Events ---------------------------------------------------------------------------------- */
 
 struct mcp_client_event *client_tell(struct mcp_client *c, enum mcp_client_event_type type,
                                      json_t *value)
@@ -71,7 +71,7 @@ bool mcp_client_next(struct mcp_client *c, struct mcp_client_event *ret)
 	return true;
 }
 
-/* --- Our requests -------------------------------------------------------------------------- */
+/* --- Outgoing requests ----------------------------------------------------------------------- */
 
 void client_send(struct mcp_client *c, struct request *r, const json_t *params)
 {
@@ -82,7 +82,7 @@ void client_send(struct mcp_client *c, struct request *r, const json_t *params)
 	buf_printf(&c->out, "}\n");
 }
 
-/* Questions that it has come to nothing with it. */
+/* The request's pending input requests are discarded with it. */
 void client_drop(struct mcp_client *c, struct request *r)
 {
 	for (size_t i = 0; i < MCP_CLIENT_QUESTIONS_MAX; i++) {
@@ -107,7 +107,7 @@ static void send_first(struct mcp_client *c, struct request *r)
 		client_modern_describe(c, r->params);
 	client_send(c, r, r->params);
 	if (c->modern)
-		return; /* it may have to be made again */
+		return; /* keep params, as the request may be resent with input responses */
 	json_decref(r->params);
 	r->params = NULL;
 }
@@ -131,7 +131,7 @@ uint64_t client_ask(struct mcp_client *c, enum request_kind kind, const char *me
 		return 0;
 	}
 	if (c->state == BEGINNING && kind != REQUEST_HELLO && kind != REQUEST_PROBE)
-		return r->number; /* it is sent when the server is ready */
+		return r->number; /* sent once the handshake completes */
 	send_first(c, r);
 	return r->number;
 }
@@ -156,7 +156,7 @@ struct request *client_find(struct mcp_client *c, uint64_t number)
 	return NULL;
 }
 
-/* As the server knows it. */
+/* Find a pending request by its JSON-RPC ID, which may differ from its handle. */
 static struct request *find_id(struct mcp_client *c, uint64_t id)
 {
 	struct queue *pos;
@@ -180,7 +180,7 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
 		meta = json_object();
 		(void)json_object_set_new(params, "_meta", meta);
 	}
-	/* The number that the request is about to get: progress names it. */
+	/* Use the handle that the request is about to be assigned as its progress token. */
 	(void)json_object_set_new(meta, "progressToken", json_integer((json_int_t)c->number + 1));
 	return client_ask(c, REQUEST_CALL, method, params, deadline_ms);
 }
@@ -208,13 +208,13 @@ void mcp_client_watch(struct mcp_client *c, const char *uri, bool wanted, int64_
 	else
 		(void)json_object_del(c->watched, uri);
 	if (!c->modern) {
-		/* Its answer is of no interest: who cannot tell of changes does not. */
+		/* Ignore the response: a server without subscriptions simply sends no updates. */
 		(void)mcp_client_request(c,
 		                         wanted ? "resources/subscribe" : "resources/unsubscribe",
 		                         json_pack("{s:s}", "uri", uri), deadline_ms);
 		return;
 	}
-	/* One stream has all that is wanted. */
+	/* One stream carries all subscriptions, so reopen it with the new set. */
 	mcp_client_cancel(c, c->listens);
 	c->listens = 0;
 	c->listen_ms = 0;
@@ -227,12 +227,13 @@ void mcp_client_look(struct mcp_client *c)
 
 void mcp_client_roots_changed(struct mcp_client *c)
 {
-	/* Who has not begun has not asked, and modern ones ask each time. */
+	/* An uninitialized server has not listed roots yet, and a 2026-07-28 server requests them
+	 * each time. */
 	if (c->state == READY && !c->modern && c->config.asks && c->config.roots)
 		client_notify(c, "notifications/roots/list_changed", NULL);
 }
 
-/* --- Its answers --------------------------------------------------------------------------- */
+/* --- Responses ------------------------------------------------------------------------------- */
 
 void client_ready(struct mcp_client *c, int64_t now_ms, json_t *hello)
 {
@@ -240,7 +241,7 @@ void client_ready(struct mcp_client *c, int64_t now_ms, json_t *hello)
 	struct queue *pos;
 	struct queue *after;
 
-	if (c->modern) /* who it is stands elsewhere there */
+	if (c->modern) /* 2026-07-28 puts serverInfo in _meta */
 		(void)json_object_set(hello, "serverInfo",
 		                      json_object_get(meta, MCP_META("serverInfo")));
 	c->state = READY;
@@ -271,7 +272,7 @@ static void take_hello(struct mcp_client *c, int64_t now_ms, json_t *result, con
 		client_ready(c, now_ms, result);
 }
 
-/* As JSON-RPC has it, whatever it is. */
+/* Build a well-formed JSON-RPC error object, using defaults for missing or invalid fields. */
 static json_t *refusal(const json_t *error)
 {
 	const json_t *code = json_object_get(error, "code");
@@ -283,7 +284,7 @@ static json_t *refusal(const json_t *error)
 	                 "message", message == NULL ? "it does not say why" : message);
 }
 
-/* Its answer, or why there is none. */
+/* Complete a request with its result or error. Both are NULL if no usable response arrived. */
 static void take_end(struct mcp_client *c, int64_t now_ms, struct request *r, json_t *result,
                      const json_t *error)
 {
@@ -294,7 +295,7 @@ static void take_end(struct mcp_client *c, int64_t now_ms, struct request *r, js
 		return;
 	client_drop(c, r);
 	if (c->modern)
-		(void)json_object_del(result, "resultType"); /* only our clients know theirs */
+		(void)json_object_del(result, "resultType"); /* set per downstream client */
 	if (kind == REQUEST_HELLO)
 		take_hello(c, now_ms, result, error);
 	else if (kind == REQUEST_LIST)
@@ -311,7 +312,7 @@ static void take_end(struct mcp_client *c, int64_t now_ms, struct request *r, js
 		client_tell(c, MCP_SERVER_REFUSES, refusal(error))->request = number;
 }
 
-/* What was never asked, or is answered already, is nothing to us. */
+/* Complete the matching request. Unsolicited and duplicate responses are ignored. */
 static void take_response(struct mcp_client *c, int64_t now_ms, const struct rpc_message *m)
 {
 	struct request *r =
@@ -344,7 +345,7 @@ void mcp_client_lose(struct mcp_client *c, int64_t now_ms, uint64_t request, con
 	}
 }
 
-/* --- Its questions ------------------------------------------------------------------------- */
+/* --- Server-to-client requests --------------------------------------------------------------- */
 
 static void refuse(struct mcp_client *c, const json_t *id, int code, const char *why)
 {
@@ -424,7 +425,7 @@ void mcp_client_answer(struct mcp_client *c, uint64_t question, json_t *result)
 	*q = (struct question){0};
 }
 
-/* --- What it tells ------------------------------------------------------------------------- */
+/* --- Notifications, input and timeouts ------------------------------------------------------- */
 
 static void take_progress(struct mcp_client *c, const struct rpc_message *m)
 {
@@ -454,7 +455,7 @@ static void take_notification(struct mcp_client *c, const struct rpc_message *m)
 		c->again = true;
 }
 
-/* Many servers greet on standard output; who says nothing else is none. */
+/* Many servers print a banner to stdout, so fail only after many consecutive invalid lines. */
 static void take_noise(struct mcp_client *c, const char *line, size_t len)
 {
 	const int n = (int)(len < 100 ? len : 100);
@@ -517,7 +518,7 @@ void mcp_client_response_line(struct mcp_client *c, int64_t now_ms, const char *
 {
 	const struct request *r = id == 0 ? NULL : find_id(c, id);
 
-	/* Numbers are not reused, so the ID of a finished request matches no other call. */
+	/* Handles are not reused, so the ID of a finished request matches no other call. */
 	c->origin = r == NULL ? id : r->number;
 	mcp_client_line(c, now_ms, line, len);
 	c->origin = 0;
@@ -535,7 +536,7 @@ static bool is_at_work(const struct mcp_client *c)
 	return false;
 }
 
-/* A process may hang for ever, and each call to it would wait its full time. */
+/* Check whether the server is hung, in which case every call would wait for its full timeout. */
 static void ping(struct mcp_client *c, int64_t now_ms)
 {
 	if (c->pinged || c->sessionless)
@@ -544,7 +545,8 @@ static void ping(struct mcp_client *c, int64_t now_ms)
 	                       json_object(), now_ms + MCP_CLIENT_PING_MS) != 0;
 }
 
-/* Many servers do one thing at a time: who works on a call is asked for his lists again. */
+/* Handle the timeout of a request that the client made itself. Many servers process requests
+ * serially, so a list request is retried if a call is in progress. */
 static void take_silence(struct mcp_client *c, int64_t now_ms, struct request *r)
 {
 	if (r->kind == REQUEST_PROBE) {
@@ -589,7 +591,7 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 		client_modern_tick(c, now_ms);
 }
 
-/* --- Begin and end ------------------------------------------------------------------------- */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
                            struct mcp_client **ret)

@@ -1,13 +1,13 @@
-/* An MCP client of one server: its handshake, its lists, our requests, its questions
- * (modelcontextprotocol.io, all versions).
+/* MCP client for one server, for all protocol versions (modelcontextprotocol.io). It handles the
+ * handshake, list retrieval, outgoing requests and the server's input requests.
  *
- * A pure state machine: lines of JSON-RPC and the time go in; lines for the server, and what it
- * said, come out. It does not know whether a process or HTTP is at the other end.
+ * The client is a sans-I/O state machine, independent of the transport. It receives JSON-RPC lines
+ * and the time, and produces events, including the lines to send.
  *
- *   BEGINNING --it answers initialize, or server/discover--> READY
- *        \--it cannot, or takes too long--> FAILED (also later: it says only nonsense)
+ *   initializing --response to initialize or server/discover--> ready
+ *        \--error or timeout--> failed (also from ready, e.g. on persistent invalid output)
  *
- * Requests that come while it begins are sent when it is ready. */
+ * Requests made during the handshake are queued until the client is ready. */
 #ifndef MCP_CLIENT_CLIENT_H
 #define MCP_CLIENT_CLIENT_H
 
@@ -22,89 +22,114 @@
 struct mcp_client;
 
 enum {
-	MCP_CLIENT_LINE_MAX = 12 << 20, /* as a record's text it has to fit into 16 MiB */
-	MCP_CLIENT_NOISE_MAX = 1000,    /* lines in a row that are no messages */
-	MCP_CLIENT_QUESTIONS_MAX = 16,  /* of the server, open at a time */
-	MCP_CLIENT_PAGES_MAX = 200,     /* of a list */
+	MCP_CLIENT_LINE_MAX = 12 << 20, /* a message must fit in a 16 MiB journal event */
+	MCP_CLIENT_NOISE_MAX = 1000,    /* consecutive lines that are not JSON-RPC */
+	MCP_CLIENT_QUESTIONS_MAX = 16,  /* pending at one time */
+	MCP_CLIENT_PAGES_MAX = 200,     /* pages fetched per list */
 	MCP_CLIENT_PING_MS =
-	    10000, /* who was late with a call, and says nothing for so long, hangs */
-	MCP_CLIENT_LIST_MS = 500, /* between two looks at its lists, however often they change */
+	    10000, /* for the ping sent after a call times out */
+	MCP_CLIENT_LIST_MS = 500, /* minimum time between list refreshes */
 	MCP_CLIENT_WHY_MAX = 512,
 };
 
+/* Events returned by mcp_client_next_event(). Comments refer to the fields of struct
+ * mcp_client_event. */
 enum mcp_client_event_type {
-	MCP_SERVER_IS_TOLD, /* text: lines that it has to get */
-	MCP_SERVER_READY,   /* value: its result of initialize */
-	MCP_SERVER_LISTS,   /* value: {"tools": [...], ...}: all that it has, now or again; what is
-	                       missing it did not tell */
-	MCP_SERVER_ANSWERS, /* request, value: its result */
-	MCP_SERVER_REFUSES, /* request, value: {"code": ..., "message": ...}; NULL: its time is over
-	                     */
-	MCP_SERVER_LOSES,   /* request, why, undone: its answer will not come */
-	MCP_SERVER_PROGRESS, /* request, value: the parameters of the notification */
-	MCP_SERVER_LOGS,     /* value: the same */
-	MCP_SERVER_ASKS,     /* request: its question's, value: {"method": ..., "params": ...} */
-	MCP_SERVER_UPDATES,  /* value: uri of a resource that changed */
-	MCP_SERVER_NOISE,    /* why: the begin of a line that is no message */
-	MCP_SERVER_FAILED,   /* why: nothing can be done with it */
+	MCP_SERVER_IS_TOLD, /* send the lines in text to the server */
+	MCP_SERVER_READY,   /* the handshake finished; value is its result */
+	/* lists were fetched; value is {"tools": [...], ...}, without any list that the server did
+	 * not return */
+	MCP_SERVER_LISTS,
+	MCP_SERVER_ANSWERS, /* request succeeded; value is its result */
+	/* request failed; value is the JSON-RPC error, or NULL on timeout */
+	MCP_SERVER_REFUSES,
+	MCP_SERVER_LOSES,   /* request will get no response; see reason and not_executed */
+	MCP_SERVER_PROGRESS, /* value is the params of a progress notification for request */
+	MCP_SERVER_LOGS,     /* value is the params of a log notification */
+	MCP_SERVER_ASKS,     /* request is its handle; value has "method" and "params" */
+	MCP_SERVER_UPDATES,  /* value is the URI of the resource */
+	MCP_SERVER_NOISE,    /* reason is the start of a line that is not JSON-RPC */
+	MCP_SERVER_FAILED,   /* the client failed permanently; see reason */
 };
 
-/* All of it is borrowed until the next call of mcp_client_next(). */
+/* Event produced by the MCP client. value and text are borrowed and remain valid until the next
+ * call to mcp_client_next_event(). */
 struct mcp_client_event {
 	enum mcp_client_event_type type;
 	uint64_t request;
-	uint64_t origin; /* LOGS, ASKS: the request that caused the event; 0: unknown */
+	uint64_t origin; /* request that caused a log or input request; 0 if unknown */
 	json_t *value;
 	struct bytes_view text;
 	char why[MCP_CLIENT_WHY_MAX];
-	bool undone; /* the server did not begin it */
+	bool undone; /* the server is known not to have started the request */
 };
 
+/* Capabilities that an MCP client declares to its server, and its timeout. */
 struct mcp_client_config {
-	bool asks;           /* its questions to users are answered */
-	bool roots;          /* with asks: declare the roots capability and forward roots/list */
-	int64_t patience_ms; /* for its handshake, and for each page of a list */
+	bool asks;           /* accept the server's elicitation and sampling requests */
+	bool roots;          /* with accepts_input_requests: also declare roots and forward roots/list */
+	int64_t patience_ms; /* for the handshake and for each page of a list */
 };
 
-/* It begins at once. */
+/* Create an MCP client and queue its initialize request, which mcp_client_next_event() returns for
+ * sending. config is copied. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
                                    struct mcp_client **ret);
-void mcp_client_free(struct mcp_client *c); /* works on NULL */
 
-/* What happened next; false: nothing more. To be asked after each of the following. */
+/* Free the client, discarding its pending requests and events. Accepts NULL. */
+void mcp_client_free(struct mcp_client *c);
+
+/* Dequeue the next event into *ret, or return false if there is none. Drain the events after every
+ * call that changes the client's state. */
 bool mcp_client_next(struct mcp_client *c, struct mcp_client_event *ret);
 
-/* A line from the server, without its end. */
+/* Process one line of JSON-RPC received from the server, without its line terminator. Retrieve the
+ * resulting events with mcp_client_next_event(). */
 void mcp_client_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len);
-/* Like mcp_client_line(), for a line that arrived in the HTTP response to the request with this
- * JSON-RPC ID (0: unknown). Events caused by the line have that request as their origin. */
+/* Like mcp_client_feed_line(), for a line that arrived in the HTTP response to the request with
+ * this JSON-RPC ID (0 if unknown). Events caused by the line have that request as their origin. */
 void mcp_client_response_line(struct mcp_client *c, int64_t now_ms, const char *line, size_t len,
                               uint64_t id);
-/* The way to the server broke: no answer will come to this request. No effect if it has one. */
+/* Report that the transport cannot deliver a response to the request with this JSON-RPC ID. Set
+ * not_executed if the server is known not to have started it. Does nothing if the request has
+ * already completed. */
 void mcp_client_lose(struct mcp_client *c, int64_t now_ms, uint64_t request, const char *why,
                      bool undone);
-/* Ignore all further lines and report MCP_SERVER_FAILED with this reason, which is copied. */
+/* Put the client in the failed state: ignore all further input and emit CLIENT_EV_FAILED with a
+ * copy of reason. */
 void mcp_client_fail(struct mcp_client *c, const char *why);
-/* Time passed: some ten times a second. */
+/* Expire overdue requests and start any pending list refresh. Call about ten times per second. */
 void mcp_client_tick(struct mcp_client *c, int64_t now_ms);
 
-/* Its number; 0: no memory. ANSWERS, REFUSES or LOSES come for it once, at the latest at this time,
- * unless it is cancelled, or FAILED comes. Takes params, an object. */
+/* Queue a request to the server and return its handle, or 0 if out of memory. Steals the reference
+ * to params, which must be an object.
+ *
+ * Exactly one CLIENT_EV_RESULT, CLIENT_EV_ERROR or CLIENT_EV_REQUEST_LOST event follows by
+ * deadline_ms, unless the request is canceled or the client fails. */
 uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
                             int64_t deadline_ms);
+
+/* Cancel a request from mcp_client_request(), sending notifications/cancelled if it was already
+ * sent. Does nothing if the request has completed. */
 void mcp_client_cancel(struct mcp_client *c, uint64_t request);
-/* Its owner wants to hear when a resource changes, or not any more. */
+/* Subscribe to or unsubscribe from changes to the resource at uri. Changes are reported as
+ * CLIENT_EV_RESOURCE_UPDATED. deadline_ms applies to the subscription request itself. */
 void mcp_client_watch(struct mcp_client *c, const char *uri, bool wanted, int64_t deadline_ms);
-/* Answer a question. NULL: there is nobody who could. Copies. */
+/* Respond to an input request (elicitation, sampling or roots) from CLIENT_EV_INPUT_REQUEST. The
+ * caller keeps ownership of result. Pass NULL if no downstream client can provide the input. */
 void mcp_client_answer(struct mcp_client *c, uint64_t question, json_t *result);
-/* It still wants an answer to this question. */
+/* Return true if the server is still waiting for a response to the given input request
+ * (elicitation, sampling or roots). */
 bool mcp_client_wonders(const struct mcp_client *c, uint64_t question);
-/* Ask again for all that it has: it may not be able to tell of changes. */
+/* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
+ * cannot send list_changed notifications. */
 void mcp_client_look(struct mcp_client *c);
-/* Before its first line: it keeps no session, so it can ask nobody. Perhaps it can as a modern
- * server, which is found out then. */
+/* Record that the server keeps no session and therefore cannot send requests to the client. The
+ * client may then probe for MCP 2026-07-28, which supports input requests without a session. Call
+ * before feeding the first line. */
 void mcp_client_has_no_session(struct mcp_client *c);
-/* The folders that its user works in are other ones now. */
+/* Send notifications/roots/list_changed to the server. Does nothing unless the handshake is
+ * complete, the protocol version has sessions and the roots capability was declared. */
 void mcp_client_roots_changed(struct mcp_client *c);
 
 #endif

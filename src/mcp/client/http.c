@@ -1,4 +1,4 @@
-/* What is asked of an MCP server over HTTP: which message may go now, and how. */
+/* MCP HTTP client transport: message queuing, ordering and request construction. */
 #include "mcp/client/http.h"
 
 #include <stdio.h>
@@ -11,9 +11,9 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
 
-/* --- What comes out ------------------------------------------------------------------------ */
+/* --- Action queue ---------------------------------------------------------------------------- */
 
-/* Without memory it is as if it had not happened; the client has its own idea of time. */
+/* If allocation fails, the action is dropped and the MCP client's own timeout applies. */
 void news_add(struct mcp_http *h, const struct mcp_http_action *a)
 {
 	struct http_news *n = calloc(1, sizeof *n);
@@ -47,7 +47,7 @@ void http_end(struct mcp_http *h, const struct http_message *m, const char *why)
 	news_add(h, &a);
 }
 
-/* --- Messages ------------------------------------------------------------------------------ */
+/* --- Outgoing messages ----------------------------------------------------------------------- */
 
 struct http_message *message_new(struct mcp_http *h, const void *text, size_t len)
 {
@@ -102,8 +102,9 @@ void message_lose(struct mcp_http *h, struct http_message *m, const char *why, b
 	message_free(h, m);
 }
 
-/* Its end would come before the word that it is not wanted, so it stays for a moment. Of a modern
- * one the end is that word. True: it is said. */
+/* Cancel an in-flight request. In MCP 2026-07-28, closing the stream is the cancellation: close it
+ * and return true. In earlier versions, keep it open briefly so that notifications/cancelled
+ * arrives first, and return false; the caller must send that notification. */
 static bool cancel(struct mcp_http *h, uint64_t request)
 {
 	bool said = false;
@@ -124,7 +125,8 @@ static bool cancel(struct mcp_http *h, uint64_t request)
 	return said;
 }
 
-/* False: there is no need to send it. */
+/* Set the flags, ID and headers of `m` from its parsed JSON-RPC message. Returns false if it need
+ * not be sent, because it is a cancellation that was carried out by closing the stream. */
 static bool describe(struct mcp_http *h, struct http_message *m, const struct rpc_message *said)
 {
 	const json_t *meta = json_object_get(said->params, "_meta");
@@ -178,7 +180,7 @@ void mcp_http_say(struct mcp_http *h, int64_t now_ms, const void *lines, size_t 
 	}
 }
 
-/* --- Requests of HTTP ---------------------------------------------------------------------- */
+/* --- HTTP requests --------------------------------------------------------------------------- */
 
 bool message_is_resumable(const struct http_message *m)
 {
@@ -227,7 +229,8 @@ static void ask(struct mcp_http *h, struct http_message *m, struct mcp_http_acti
 		ret->text = buf_view(&m->text);
 }
 
-/* The handshake has an order, and an older server first tells where messages go. */
+/* Return the next message that may be sent now, or NULL. Messages wait for earlier handshake
+ * messages and, with legacy SSE, for the server's endpoint event. */
 static struct http_message *find_due(const struct mcp_http *h)
 {
 	struct queue *pos;
@@ -273,7 +276,7 @@ void mcp_http_hold(struct mcp_http *h, bool hold)
 	h->holds = hold;
 }
 
-/* --- Its life ------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 {

@@ -1,12 +1,12 @@
-/* MCP over HTTP, as its client: what client.h has to say becomes requests, and what comes back
- * lines again. Streamable HTTP (since 2025-03-26, "Transports"), and the older HTTP with
- * server-sent events (2024-11-05).
+/* Client side of the MCP HTTP transports: Streamable HTTP (2025-03-26 and later, "Transports") and
+ * legacy HTTP+SSE (2024-11-05). It turns the JSON-RPC messages produced by client.h into HTTP
+ * requests, and extracts the server's messages from the responses.
  *
- *   line --> POST --> its answer, or an event stream with it
- *            GET ---> what the server says by itself; the rest of a stream that broke
+ *   POST   sends one message; the response is JSON or an SSE stream
+ *   GET    opens the stream of server-initiated messages, or resumes a broken stream
  *
- * A pure state machine: events and the time go in, mcp_http_next() gives what is to be done. It has
- * no sockets, and sees no credentials: who sends its requests adds them. */
+ * This state machine performs no I/O. The caller supplies events and monotonic time, executes the
+ * actions returned by mcp_http_next_action(), and adds credentials to each request. */
 #ifndef MCP_CLIENT_HTTP_H
 #define MCP_CLIENT_HTTP_H
 
@@ -20,86 +20,105 @@ struct mcp_http;
 
 enum {
 	MCP_HTTP_WHY_MAX = 512,
-	MCP_HTTP_HOLD_MS = 3000,    /* a server that cannot be reached may be back within this */
-	MCP_HTTP_RESUME_MS = 30000, /* the rest of an answer is asked for, without getting on */
-	MCP_HTTP_LINGER_MS = 1000,  /* a stream may stay open behind its answer */
+	MCP_HTTP_HOLD_MS = 3000,    /* how long to retry an unreachable or overloaded server */
+	MCP_HTTP_RESUME_MS = 30000, /* how long to try resuming a stream without success */
+	MCP_HTTP_LINGER_MS = 1000,  /* how long a stream may stay open after its response */
 };
 
+/* The MCP HTTP transport to use with a server. */
 enum mcp_http_kind {
-	MCP_HTTP_ANY, /* streamable; if there is no such server: with events */
+	MCP_HTTP_ANY, /* try Streamable HTTP, then fall back to HTTP+SSE */
 	MCP_HTTP_STREAMABLE,
-	MCP_HTTP_EVENTS, /* 2024-11-05 */
+	MCP_HTTP_EVENTS, /* HTTP+SSE (MCP 2024-11-05) */
 };
 
+/* Settings for an HTTP transport to one MCP server. */
 struct mcp_http_config {
 	const char *url;
 	enum mcp_http_kind kind;
-	uint64_t exchanges; /* the names of its exchanges are those behind this one */
+	uint64_t exchanges; /* HTTP request IDs start at this value plus 1 */
 	/* Returns true if the tools/call with this JSON-RPC ID is read-only, and so may be resent
-	 * after it reached the server. Called from mcp_http_say(). If NULL, no tool call is. */
+	 * after it reached the server. Called from mcp_http_send(). If NULL, all tool calls are
+	 * treated as mutating. */
 	bool (*is_read_only)(void *arg, uint64_t request);
 	void *arg;
 };
 
 enum mcp_http_action_type {
-	MCP_HTTP_SAYS,   /* text, origin: a message of the server */
-	MCP_HTTP_LOSES,  /* request, why, undone: no answer will come, unless it did */
-	MCP_HTTP_ASKS,   /* an exchange is to begin */
-	MCP_HTTP_DROPS,  /* ... to be heard of no more */
-	MCP_HTTP_DENIED, /* the server does not take our credentials, and is asked once more */
-	MCP_HTTP_ENDS, /* why: nothing can be done with it any more. request: what it certainly did
-	                  not do */
+	/* Deliver the server message in `text` to the MCP client, with origin_id. */
+	MCP_HTTP_SAYS,
+	/* Fail request_id if it is still pending; see `reason` and not_executed. */
+	MCP_HTTP_LOSES,
+	MCP_HTTP_ASKS,   /* Start the HTTP request http_id. */
+	MCP_HTTP_DROPS,  /* Abort the HTTP request http_id and report no more events for it. */
+	MCP_HTTP_DENIED, /* The server returned 401. The request will be retried once. */
+	/* The transport failed permanently; see `reason`. A nonzero request_id identifies a request
+	 * that is known not to have been executed. */
+	MCP_HTTP_ENDS,
 };
 
-/* Its texts live until the next call of mcp_http_next(). */
+/* An action that the HTTP transport requires of its caller. The pointers are valid until the next
+ * call to mcp_http_next_action(). */
 struct mcp_http_action {
 	enum mcp_http_action_type type;
-	uint64_t origin; /* ID of the request whose HTTP response carried the text; 0: none */
-	struct bytes_view text; /* ASKS: the body */
-	uint64_t request;       /* its id, as the client gave it; 0: none */
-	bool undone;            /* the server has not begun it */
+	/* JSON-RPC ID of the request whose HTTP response carried `text`, or 0 */
+	uint64_t origin;
+	struct bytes_view text; /* server message or HTTP request body */
+	uint64_t request;       /* JSON-RPC ID assigned by the client, or 0 */
+	bool undone;            /* the server did not start executing the request */
 	char why[MCP_HTTP_WHY_MAX];
+	/* Identifies the HTTP request in calls to mcp_http_on_*(). */
 	uint64_t exchange;
-	const char *method;  /* of HTTP */
-	const char *url;     /* ... */
-	const char *headers; /* "Name: value\n", each */
-	bool once;           /* it must not be sent a second time by itself */
+	const char *method;  /* HTTP method */
+	const char *url;
+	const char *headers; /* one "Name: value\n" line per header */
+	bool once;           /* the HTTP client must not resend the request automatically */
 };
 
-/* Copies config. ST_INVALID: it is no URL of http or https; ST_NOMEM. */
+/* Create an HTTP transport from a copy of `config`. Release it with mcp_http_free(). Returns ST_OK,
+ * ST_INVALID if the URL is not a valid http or https URL, or ST_NOMEM. */
 CHECKED enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
                                  struct mcp_http **ret);
-void mcp_http_free(struct mcp_http *h); /* works on NULL */
+void mcp_http_free(struct mcp_http *h); /* Free the transport. Accepts NULL. */
 
-/* Whole lines of the client, a message each. */
+/* Queue JSON-RPC messages for the server. `lines` holds one complete message per line and is
+ * copied. */
 void mcp_http_say(struct mcp_http *h, int64_t now_ms, const void *lines, size_t len);
 
-/* The head of a response; what it does not have is "". */
+/* The status code and relevant headers of an HTTP response. Missing headers are empty strings. */
 struct mcp_http_head {
 	unsigned code;
 	const char *type;
 	const char *session;
 	const char *location;
 };
+
+/* Process the response status and headers of the HTTP request http_id. Unknown IDs are ignored. */
 void mcp_http_head(struct mcp_http *h, int64_t now_ms, uint64_t exchange,
                    const struct mcp_http_head *head);
+
+/* Process the next part of the response body of the HTTP request http_id. Unknown IDs are
+ * ignored. */
 void mcp_http_body(struct mcp_http *h, int64_t now_ms, uint64_t exchange, const void *bytes,
                    size_t len);
-/* failure: NULL: all of the response came. sent: something of the request may have arrived. */
+/* Report that the HTTP request http_id has finished. `failure` describes the error, or is NULL if
+ * the whole response arrived. `sent` is true if any part of the request may have reached the
+ * server. */
 void mcp_http_over(struct mcp_http *h, int64_t now_ms, uint64_t exchange, const char *failure,
                    bool sent);
-/* Time passed: some ten times a second. */
+/* Advance the transport's clock and close lingering streams. Call about ten times per second. */
 void mcp_http_tick(struct mcp_http *h, int64_t now_ms);
 
-/* What is to be done next. False: nothing now. */
+/* Store the next action for the caller to execute in *ret. Returns false if none is due. */
 bool mcp_http_next(struct mcp_http *h, struct mcp_http_action *ret);
 
-/* true: no exchange is to begin until it is false. */
+/* Pause or resume starting new HTTP requests. Requests in flight are not affected. */
 void mcp_http_hold(struct mcp_http *h, bool hold);
 
-/* Does the server keep something for this client? */
+/* Return true if the server has assigned a session ID or a legacy SSE message endpoint. */
 bool mcp_http_has_session(const struct mcp_http *h);
-/* The request that ends its session; nothing else is to be done then. False: it has none. */
+/* Build the DELETE request that terminates the MCP session. This must be the transport's last
+ * request. Returns false if there is no session ID or allocation fails. */
 bool mcp_http_leave(struct mcp_http *h, struct mcp_http_action *ret);
 
 #endif

@@ -1,7 +1,5 @@
-/* What the files of http.h share:
- *
- *   http.c         what is asked, when, and how
- *   http_response.c  what came back */
+/* Private declarations of the MCP HTTP client transport, shared by http.c (requests) and
+ * http_response.c (responses and retries). */
 #ifndef MCP_CLIENT_HTTP_INTERNAL_H
 #define MCP_CLIENT_HTTP_INTERNAL_H
 
@@ -14,89 +12,93 @@
 #include "mcp/server_url.h"
 #include "mcp/sse_parser.h"
 
-enum { MCP_HTTP_MOVES_MAX = 5 /* redirections in a row */ };
+enum { MCP_HTTP_MOVES_MAX = 5 /* limit on consecutive redirects */ };
 
-/* A message of the client on its way, or the stream for what the server says by itself. */
+/* An outgoing JSON-RPC message and its delivery state. Also represents the standalone GET stream
+ * that carries server-initiated messages. */
 struct http_message {
 	struct queue link;
-	bool feeds; /* it is that stream */
+	bool feeds; /* this is the standalone GET stream */
 	struct buf text;
-	uint64_t request; /* its id, if it is a request; 0: it is none */
-	bool begins;      /* initialize, ... */
-	bool greets;      /* ... and what has to follow it: all others wait for these */
+	uint64_t request; /* JSON-RPC ID, or 0 if the message is not a request */
+	bool begins;      /* initialize request; blocks later messages */
+	bool greets;      /* notifications/initialized; blocks later messages */
 	bool changes;     /* a mutating tool call */
-	bool lists;       /* tools/list */
-	bool modern;      /* 2026-07-28: it belongs to no session, and ends with its exchange */
-	struct buf names; /* ... and says this in its head */
+	bool lists;
+	bool modern;      /* MCP 2026-07-28: sessionless, and ends with its HTTP request */
+	struct buf names; /* headers derived from the message, if `modern` */
 
-	/* Of its exchange: */
-	uint64_t exchange; /* 0: none is under way */
+	/* State of the current attempt. */
+	uint64_t exchange; /* ID of the HTTP request in flight, or 0 */
 	int64_t asked_ms;
-	unsigned code; /* 0: no head yet */
+	unsigned code; /* 0 until the response headers arrive */
 	bool streams;
-	bool moved; /* the server is to be asked at another address */
+	bool moved; /* the request must be repeated at the new URL */
 	struct event_reader events;
-	struct buf answer;   /* that is no stream */
-	bool answered;       /* nothing more is wanted of it */
-	int64_t answered_ms; /* ... then */
+	struct buf answer;   /* used if the response is not an SSE stream */
+	bool answered;       /* the response arrived or the request was canceled */
+	int64_t answered_ms; /* when `done` was set */
 
-	/* Of those before: */
-	bool denied;        /* with credentials that are old now */
-	unsigned tries;     /* without success */
-	unsigned moves;     /* redirections in a row */
-	int64_t trouble_ms; /* since the first of them */
-	int64_t due_ms;     /* of the next one */
+	/* Retry state. */
+	bool denied;        /* already retried after a 401 */
+	unsigned tries;
+	unsigned moves;     /* consecutive redirects */
+	int64_t trouble_ms;
+	int64_t due_ms;     /* earliest time of the next attempt */
 };
 
-/* To be told by mcp_http_next(). */
+/* An action waiting to be returned by mcp_http_next_action(). It owns the action's text. */
 struct http_news {
 	struct queue link;
 	struct mcp_http_action action;
 	struct buf text;
 };
 
+/* State of the HTTP transport to one MCP server. */
 struct mcp_http {
 	enum mcp_http_kind kind;
 	char url[SERVER_URL_MAX];
-	char endpoint[SERVER_URL_MAX]; /* EVENTS: for messages; "": not told yet */
-	char session[EVENT_LAST_MAX];  /* "": none */
-	char version[EVENT_LAST_MAX];  /* of the protocol; "": not agreed on yet */
-	uint64_t exchanges;            /* name of the last one */
+	char endpoint[SERVER_URL_MAX]; /* POST URL for legacy SSE; empty until announced */
+	char session[EVENT_LAST_MAX];  /* Mcp-Session-Id, or empty */
+	char version[EVENT_LAST_MAX];  /* protocol version; empty until negotiated */
+	uint64_t exchanges;            /* most recently assigned HTTP request ID */
 	bool (*is_read_only)(void *arg, uint64_t request); /* see mcp_http_config */
 	void *arg;
 	struct prng random;
 	int64_t now_ms;
 	struct queue messages;
-	json_t *tools; /* modern: those whose arguments are headers, too; by name; owned */
+	json_t *tools; /* tools with x-mcp-header arguments (2026-07-28), by name; owned */
 	struct queue news;
-	struct http_news *told;         /* the last one; owned */
-	struct buf head;                /* of the last request */
-	bool fed;                       /* the server had a stream of its own */
-	char refusal[MCP_HTTP_WHY_MAX]; /* of the handshake, before another kind was tried */
-	bool holds;                     /* it has to ask nothing now */
+	struct http_news *told;         /* action last returned to the caller; owned */
+	struct buf head;                /* headers of the most recent request */
+	bool fed;                       /* the server has accepted a standalone GET stream */
+	char refusal[MCP_HTTP_WHY_MAX]; /* why initialize failed before the SSE fallback */
+	bool holds;                     /* do not start new HTTP requests */
 	bool ended;
 };
 
-/* http.c */
 
-/* NULL: no memory; it is the end. */
+/* Queue a message with a copy of `text`. The transport owns the result. If allocation fails, fails
+ * the transport and returns NULL. */
 struct http_message *message_new(struct mcp_http *h, const void *text, size_t len);
-/* The server has it: a part of its answer came. */
+/* Return true if an SSE event ID has arrived for `m`, which proves that the server received it. */
 static inline bool message_is_begun(const struct http_message *m)
 {
 	return m->events.last[0] != '\0';
 }
 /* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
 bool message_is_resumable(const struct http_message *m);
-/* Its exchange, too, if there is one. */
+/* Dequeue and free `m`, aborting its HTTP request if one is in flight. */
 void message_free(struct mcp_http *h, struct http_message *m);
-/* Begin a stream for what the server says by itself. */
+/* Queue the GET request that opens the SSE stream for server-initiated messages. */
 void feed_open(struct mcp_http *h);
-/* Takes a copy of the text. */
+/* Queue a copy of the action, including its text, for mcp_http_next_action() to return. */
 void news_add(struct mcp_http *h, const struct mcp_http_action *a);
-/* Nothing can be done any more. m: what the server refused; NULL: nothing. */
+/* Fail the transport permanently and queue MCP_HTTP_CLOSED. `m` is the message that the server did
+ * not accept, or NULL. Does nothing if the transport is already closed. */
 void http_end(struct mcp_http *h, const struct http_message *m, const char *why);
-/* No answer will come; m is gone. refused: the server does not do it. */
+/* Report that `m` will get no response, and free it. `rejected` means that the server did not
+ * execute this attempt. A failed initialize request fails the whole transport. */
 void message_lose(struct mcp_http *h, struct http_message *m, const char *why, bool refused);
 
 #endif

@@ -1,4 +1,4 @@
-/* What an MCP server said over HTTP, and what is asked again. */
+/* MCP HTTP client transport: response handling and retries. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,15 +9,15 @@
 #include "mcp/jsonrpc.h"
 
 enum {
-	RETRY_MS = 1000,   /* before a broken stream is asked for again, if the server names none */
-	RETRY_MIN_MS = 50, /* ... or too little */
-	AGAIN_MS = 100,    /* before the same request is made again; twice as long each time */
-	AWAY_MAX_MS = 60000, /* ... and no longer than this */
-	STEADY_MS = 10000,   /* a stream that lasted for so long was a good one */
-	BATCH_MAX = 1024,    /* messages in one array; each is copied and queued */
+	RETRY_MS = 1000,   /* reconnect delay if the stream has no SSE retry field */
+	RETRY_MIN_MS = 50, /* lower bound on the server's SSE retry value */
+	AGAIN_MS = 100,    /* first delay before resending a request; doubles each time */
+	AWAY_MAX_MS = 60000, /* upper bound on the exponential backoff */
+	STEADY_MS = 10000,   /* a stream that lasts this long resets the backoff */
+	BATCH_MAX = 1024,    /* messages per JSON-RPC batch; each is copied and queued */
 };
 
-/* --- Messages of the server ---------------------------------------------------------------- */
+/* --- Server messages ------------------------------------------------------------------------- */
 
 static void say(struct mcp_http *h, const struct http_message *m, struct bytes_view text)
 {
@@ -25,7 +25,7 @@ static void say(struct mcp_http *h, const struct http_message *m, struct bytes_v
 	                .type = MCP_HTTP_SAYS, .origin = m->request, .text = text});
 }
 
-/* What the handshake agreed on has to be said with each request from then on. */
+/* Save the negotiated protocol version, which every later request must send as a header. */
 static void learn(struct mcp_http *h, const json_t *result)
 {
 	const char *version = json_string_value(json_object_get(result, "protocolVersion"));
@@ -34,7 +34,7 @@ static void learn(struct mcp_http *h, const json_t *result)
 		(void)snprintf(h->version, sizeof h->version, "%s", version);
 }
 
-/* Calls have to repeat some arguments in their head. */
+/* Remember the tools with x-mcp-header arguments, which calls must also send as HTTP headers. */
 static void learn_tools(struct mcp_http *h, const json_t *tools)
 {
 	const char *name;
@@ -71,7 +71,8 @@ static void take_value(struct mcp_http *h, struct http_message *m, json_t *value
 		learn_tools(h, json_object_get(said.result, "tools"));
 }
 
-/* Several messages may come in an array (2025-03-26, "Batching"). */
+/* Deliver the JSON-RPC message in `text`, or each element if it is a batch (MCP 2025-03-26,
+ * "Batching"). */
 static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_view text)
 {
 	char why[RPC_WHY_MAX];
@@ -80,7 +81,8 @@ static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_v
 	json_t *value;
 	size_t i;
 
-	/* The MCP client reports a rejected message; here it only has to end the exchange. */
+	/* The MCP client reports the invalid message. Parse its envelope only to finish the HTTP
+	 * request. */
 	if (root == NULL || json_array_size(root) > BATCH_MAX) {
 		json_decref(root);
 		root = rpc_parse_envelope(text.at, text.len);
@@ -103,7 +105,8 @@ static void take_text(struct mcp_http *h, struct http_message *m, struct bytes_v
 	json_decref(root);
 }
 
-/* 2024-11-05: "the server MUST send an endpoint event", and that is the first one. */
+/* Handle the first event of a legacy SSE stream, which holds the URL to POST messages to (MCP
+ * 2024-11-05: "the server MUST send an endpoint event"). */
 static void take_endpoint(struct mcp_http *h, struct bytes_view text)
 {
 	char told[SERVER_URL_MAX] = "";
@@ -127,9 +130,10 @@ static void take_events(struct mcp_http *h, struct http_message *m, const void *
 	}
 }
 
-/* --- Again --------------------------------------------------------------------------------- */
+/* --- Retries --------------------------------------------------------------------------------- */
 
-/* Later each time, and not all clients of a server that is back at once. */
+/* Schedule the next attempt with exponential backoff. Jitter keeps clients from all reconnecting to
+ * a recovered server at once. */
 static void put_off(struct mcp_http *h, struct http_message *m, int64_t first_ms)
 {
 	const int64_t longest_ms = first_ms > AWAY_MAX_MS ? first_ms : AWAY_MAX_MS;
@@ -167,7 +171,7 @@ static bool redirects_request(unsigned code)
 	return code == 307 || code == 308;
 }
 
-/* No answer came, or not all of it. */
+/* Handle a missing or incomplete response: resume the stream, retry an unsent request, or fail. */
 static void take_break(struct mcp_http *h, struct http_message *m, const char *failure, bool sent)
 {
 	char why[MCP_HTTP_WHY_MAX];
@@ -184,7 +188,7 @@ static void take_break(struct mcp_http *h, struct http_message *m, const char *f
 	}
 }
 
-/* --- Refusals ------------------------------------------------------------------------------ */
+/* --- Error responses ------------------------------------------------------------------------- */
 
 static void explain(unsigned code, char ret[MCP_HTTP_WHY_MAX])
 {
@@ -197,7 +201,8 @@ static void explain(unsigned code, char ret[MCP_HTTP_WHY_MAX])
 	(void)snprintf(ret, MCP_HTTP_WHY_MAX, "HTTP %u%s", code, what);
 }
 
-/* Many servers say 400 where 404 belongs. */
+/* Whether an error response indicates that the session has expired. Many servers return 400 instead
+ * of the specified 404. */
 static bool has_forgotten(const struct mcp_http *h, unsigned code, const char *said)
 {
 	return h->session[0] != '\0' &&
@@ -241,11 +246,12 @@ static bool is_outcome_unknown(const struct http_message *m, const json_t *body)
 	return message_is_begun(m) || (m->code / 100 != 4 && !redirects_request(m->code));
 }
 
-/* "If the server responds with 400, 404 or 405 ... issue a GET request, expecting that this will
- * open an SSE stream" (2025-11-25, "Backwards Compatibility"). */
+/* Whether a failed initialize should fall back to legacy SSE. After 400, 404 or 405, the client
+ * issues a GET request and expects an SSE stream (MCP 2025-11-25, "Backwards Compatibility"). */
 static bool may_be_old(const struct mcp_http *h, const struct http_message *m, json_int_t error)
 {
-	/* A server of 2026-07-28 has no handshake, and says so. */
+	/* An MCP 2026-07-28 server has no handshake and rejects initialize with one of these
+	 * errors. */
 	const bool modern = error == RPC_NO_METHOD || error == RPC_INVALID_PARAMS ||
 	                    error == RPC_HEADERS || error == RPC_NO_VERSION;
 
@@ -253,7 +259,7 @@ static bool may_be_old(const struct mcp_http *h, const struct http_message *m, j
 	       (m->code == 400 || m->code == 404 || m->code == 405);
 }
 
-/* The error that a refusal has is the answer. */
+/* Deliver the JSON-RPC error in an HTTP error body as the response to `m`, and free `m`. */
 static void take_error(struct mcp_http *h, struct http_message *m, const json_t *error)
 {
 	json_t *id = json_integer((json_int_t)m->request);
@@ -300,9 +306,9 @@ static void take_refusal(struct mcp_http *h, struct http_message *m)
 	json_decref(root);
 }
 
-/* --- Ends ---------------------------------------------------------------------------------- */
+/* --- Request completion ---------------------------------------------------------------------- */
 
-/* A whole response, and a good one. */
+/* Handle a complete 2xx response that is not an SSE stream, and free `m`. */
 static void take_answer(struct mcp_http *h, struct http_message *m)
 {
 	if (m->greets && h->kind != MCP_HTTP_EVENTS)
@@ -317,7 +323,8 @@ static void take_answer(struct mcp_http *h, struct http_message *m)
 	message_free(h, m);
 }
 
-/* The stream for what the server says by itself: many have none. */
+/* Handle the end of the standalone GET stream. With legacy SSE, this ends the session. Otherwise
+ * reconnect, unless the server rejected the GET: many servers do not offer this stream. */
 static void take_feed_end(struct mcp_http *h, struct http_message *m, const char *failure)
 {
 	const bool refused = failure == NULL && m->code >= 400 && m->code < 500 && m->code != 429;
@@ -342,7 +349,7 @@ static void take_feed_end(struct mcp_http *h, struct http_message *m, const char
 	}
 }
 
-/* --- Events of HTTP ------------------------------------------------------------------------ */
+/* --- HTTP events ----------------------------------------------------------------------------- */
 
 static struct http_message *find_exchange(const struct mcp_http *h, uint64_t exchange)
 {

@@ -1,8 +1,8 @@
-/* What the files of client.h share:
+/* Private declarations of the MCP client, shared by:
  *
- *   client.c         the handshake, our requests, what the server says
- *   lists.c   all that it has
- *   modern.c  servers without a handshake */
+ *   client.c   handshake, outgoing requests and incoming messages
+ *   lists.c    fetching the tool, resource and prompt lists
+ *   modern.c   sessionless servers (MCP 2026-07-28) */
 #ifndef MCP_CLIENT_INTERNAL_H
 #define MCP_CLIENT_INTERNAL_H
 
@@ -16,112 +16,144 @@ enum request_kind {
 	REQUEST_CALL,
 	REQUEST_HELLO,
 	REQUEST_LIST,
-	REQUEST_LISTEN, /* for changes: it has no end */
-	REQUEST_PROBE,  /* is it a modern one, too? */
-	REQUEST_PING,   /* does it hang? Whatever it says is an answer */
+	REQUEST_LISTEN, /* long-lived subscriptions/listen request */
+	REQUEST_PROBE,  /* checks whether the server also supports MCP 2026-07-28 */
+	REQUEST_PING,   /* liveness check; any message from the server satisfies it */
 };
 
+/* A pending JSON-RPC request to an MCP server. */
 struct request {
 	struct queue link;
-	uint64_t number; /* as our owner knows it */
-	uint64_t id;     /* ... and the server */
+	uint64_t number; /* stable identifier returned to the caller */
+	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
 	enum request_kind kind;
 	int64_t deadline_ms;
 	char *method;   /* owned */
-	json_t *params; /* the same; NULL: it was sent, and will not be again */
+	json_t *params; /* owned; NULL after sending, unless it may be resent */
 
-	/* A modern server answers with questions, and is asked again with their answers: */
-	json_t *answers; /* owned; NULL: it asked nothing */
-	json_t *state;   /* that it wants to see again; owned; or NULL */
-	unsigned open;   /* questions without an answer */
+	/* An MCP 2026-07-28 server can respond with input requests. The request is then resent with
+	 * the input responses. */
+	json_t *answers; /* owned; NULL if no input was requested */
+	json_t *state;   /* requestState to echo back, or NULL; owned */
+	unsigned open;   /* input requests still awaiting a response */
 	unsigned rounds;
 };
 
+/* A pending server-to-client request: elicitation, sampling or roots. */
 struct question {
-	uint64_t number;         /* 0: none */
-	json_t *id;              /* the server's; owned; NULL: ... */
-	struct request *request; /* ... it came as the answer to this one, */
-	char *name;              /* ... under this name; owned */
+	uint64_t number;         /* identifier given to the caller; 0 if the slot is free */
+	json_t *id;              /* the server's JSON-RPC ID; owned; NULL if `request` is set */
+	struct request *request; /* MCP 2026-07-28: the request that needs this input */
+	char *name;              /* MCP 2026-07-28: key in inputRequests; owned */
 };
 
+/* An event waiting to be returned by mcp_client_next(). */
 struct event {
 	struct queue link;
-	struct mcp_client_event e; /* its value is owned */
+	struct mcp_client_event e; /* event.value is owned */
 };
 
+/* Protocol state of a client of one MCP server, independent of the transport. */
 struct mcp_client {
 	enum client_state state;
-	bool modern;      /* it speaks 2026-07-28, where each request says all that it needs */
-	bool sessionless; /* there is nothing that it could remember us by */
-	json_t *hello;    /* its answer to initialize, while it is asked for more; owned */
+	bool modern;      /* using MCP 2026-07-28, in which requests are self-contained */
+	bool sessionless; /* the transport has no session with the server */
+	json_t *hello;    /* saved while probing with server/discover; owned */
 	struct mcp_client_config config;
-	uint64_t number; /* of the last request or question */
-	uint64_t origin; /* the request that caused the line being processed; 0: unknown */
+	/* most recently assigned request handle, input handle or JSON-RPC ID */
+	uint64_t number;
+	/* handle of the request that caused the current line, or 0 if unknown */
+	uint64_t origin;
 	struct queue requests;
 	struct question questions[MCP_CLIENT_QUESTIONS_MAX];
-	unsigned noise;               /* lines in a row */
-	bool pinged;                  /* and nothing was heard since */
-	json_t *abilities;            /* of the server; owned */
-	json_t *watched;              /* uris whose changes are wanted; owned */
-	struct queue events;          /* to be told */
-	struct event *told;           /* the one that was told last; owned */
-	struct mcp_client_event lost; /* for which there was no memory */
-	struct buf out;               /* for the server, */
-	struct buf said;              /* ... which gets this now */
+	unsigned noise;               /* consecutive lines that were not valid JSON-RPC */
+	bool pinged;                  /* a ping was sent and nothing has been received since */
+	json_t *abilities;            /* the server's capabilities; owned */
+	json_t *watched;              /* object keyed by subscribed resource URI; owned */
+	struct queue events;          /* events not yet returned to the caller */
+	struct event *told;           /* event last returned to the caller; owned */
+	struct mcp_client_event lost; /* dummy event used when allocation fails */
+	struct buf out;               /* output queued for the server */
+	struct buf said;              /* output last returned to the caller for sending */
 
-	size_t listing; /* place in the lists; CLIENT_LISTS: nothing is asked for */
+	size_t listing; /* index of the list being fetched (see lists.c) */
 	unsigned pages;
-	bool again;        /* something changed since */
-	int64_t listed_ms; /* when it was asked last */
-	json_t *found;     /* by the names of the lists; owned */
+	bool again;        /* the lists must be fetched again */
+	int64_t listed_ms; /* when the last list fetch started */
+	json_t *found;     /* items fetched so far, keyed by list name; owned */
 
-	uint64_t listens;  /* modern: the request that hears of changes; 0: none */
-	int64_t listen_ms; /* ... and when there is to be one */
-	bool deaf;         /* it cannot tell */
+	uint64_t listens;  /* the active subscriptions/listen request, or 0 */
+	int64_t listen_ms; /* earliest time to send subscriptions/listen */
+	bool deaf;         /* the server rejected subscriptions/listen */
 };
 
-/* client.c */
+/* Implemented in client.c. */
 
-/* Takes value. Without memory it is as if the server had not said it; its end comes anyway. */
+/* Queue an event and return it for the caller to fill in. Takes ownership of `value`. Never returns
+ * NULL: if allocation fails, the event is dropped and a dummy is returned. */
 struct mcp_client_event *client_tell(struct mcp_client *c, enum mcp_client_event_type type,
                                      json_t *value);
+
+/* Mark the client as permanently failed and emit MCP_SERVER_FAILED with `prefix` followed by
+ * `reason`. Does nothing if it has already failed. */
 void client_fail(struct mcp_client *c, const char *what, const char *why);
-/* Its number; 0: no memory. Takes params. */
+/* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
+ * the request's handle, or 0 if allocation fails. */
 uint64_t client_ask(struct mcp_client *c, enum request_kind kind, const char *method,
                     json_t *params, int64_t deadline_ms);
-/* Takes params; NULL: none. */
+/* Send a notification to the server. Takes ownership of `params`, which may be NULL. */
 void client_notify(struct mcp_client *c, const char *method, json_t *params);
-/* By its number. */
+/* Return the pending request with this handle, or NULL. */
 struct request *client_find(struct mcp_client *c, uint64_t number);
+
+/* Serialize request `r` with `params` into the output buffer. `params` is borrowed. */
 void client_send(struct mcp_client *c, struct request *r, const json_t *params);
+
+/* Dequeue and free `r` and its pending input requests, without notifying the server. */
 void client_drop(struct mcp_client *c, struct request *r);
-/* The server can begin with all that waits for it. */
+/* Complete the handshake: send the queued requests, emit MCP_SERVER_READY and start fetching the
+ * lists. `result` is the initialize or server/discover result. */
 void client_ready(struct mcp_client *c, int64_t now_ms, json_t *hello);
 
-/* lists.c */
+/* Start fetching the server's tool, resource and prompt lists. Emits MCP_SERVER_LISTS when done. */
 
 void client_list(struct mcp_client *c, int64_t now_ms);
-/* A page, or why there is none. */
+/* Handle one page of a list response, then request the next page or list. `result` is NULL if the
+ * request failed. */
 void client_take_list(struct mcp_client *c, int64_t now_ms, const json_t *result,
                       const json_t *error);
 
-/* modern.c */
+/* Implemented in modern.c. */
 
-/* What it says to `initialize`: true: it is a modern one, and asked as such. */
+/* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
+ * and send server/discover. Returns true if the request was sent. */
 bool client_modern_begin(struct mcp_client *c, int64_t now_ms, const json_t *error);
-/* Ask whether it is one; hello: what it said to initialize. False: there is no need. */
+/* Send server/discover to check whether a server that accepted initialize without creating a
+ * session also supports MCP 2026-07-28. Keeps a reference to initialize_result as the fallback.
+ * Returns false if no probe was sent. */
 bool client_modern_probe(struct mcp_client *c, int64_t now_ms, json_t *hello);
+
+/* Complete the handshake after a server/discover probe. Uses MCP 2026-07-28 if `result` lists it,
+ * and otherwise the version negotiated by initialize. `result` may be NULL. */
 void client_modern_take_probe(struct mcp_client *c, int64_t now_ms, json_t *result);
-/* Can this be the answer to server/discover? */
+/* Return true if a server/discover result lists MCP 2026-07-28 as a supported version. */
 bool client_modern_is_hello(const json_t *result);
-/* Each request says who we are. */
+/* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
+ * capabilities and log level. */
 void client_modern_describe(const struct mcp_client *c, json_t *params);
-/* True: these are questions, and no result yet. */
+/* If `result` has type input_required, emit its input requests and return true. If they cannot be
+ * forwarded, this also fails and frees `r`. Returns false for a final result. */
 bool client_modern_take_questions(struct mcp_client *c, struct request *r, const json_t *result);
-/* NULL: nobody can answer. q is free then. */
+/* Record the response to input request `q` and release its slot. The original request is resent
+ * once all its inputs have arrived. A NULL `result` means that no client can respond, and fails
+ * that request. */
 void client_modern_answer(struct mcp_client *c, struct question *q, json_t *result);
+
+/* Open the subscriptions/listen stream for change notifications, if none is active and an attempt
+ * is due. */
 void client_modern_tick(struct mcp_client *c, int64_t now_ms);
-/* The stream of changes ended. error: NULL: it may be asked for again. */
+/* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
+ * reopened after a delay, unless the server returned an `error`. */
 void client_modern_deaf(struct mcp_client *c, int64_t now_ms, const json_t *error);
 
 #endif

@@ -1,12 +1,12 @@
-/* All that a server has: its lists, page by page. */
+/* Paginated fetching of an MCP server's tool, resource and prompt lists. */
 #include "mcp/catalog.h"
 #include "mcp/client/internal.h"
 
-/* What a server may have, in the order in which it is asked for. */
+/* The lists that a server can provide, in the order in which they are fetched. */
 static const struct {
-	const char *ability; /* that it declares */
+	const char *ability; /* capability that the server must declare */
 	const char *method;
-	const char *key; /* of the result */
+	const char *key; /* key of the item array in the result */
 } lists[] = {
     {"tools", "tools/list", "tools"},
     {"resources", "resources/list", "resources"},
@@ -26,7 +26,7 @@ static void ask_page(struct mcp_client *c, int64_t now_ms, json_t *cursor)
 		client_fail(c, "", status_text(ST_NOMEM));
 }
 
-/* On with the next thing that it has. */
+/* Request the next list that the server supports, or emit the results if none remains. */
 static void list_next(struct mcp_client *c, int64_t now_ms)
 {
 	while (c->listing < LISTS &&
@@ -52,7 +52,8 @@ void client_list(struct mcp_client *c, int64_t now_ms)
 	list_next(c, now_ms);
 }
 
-/* Some declare what they do not have. */
+/* Some servers declare capabilities that they do not implement, so "Method not found" counts as an
+ * empty list. */
 void client_take_list(struct mcp_client *c, int64_t now_ms, const json_t *result,
                       const json_t *error)
 {

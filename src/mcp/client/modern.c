@@ -1,5 +1,6 @@
-/* Servers of 2026-07-28, without sessions: each request says who asks and what he can, questions
- * are the answer to a request that is made again, and changes come on a request without an end. */
+/* Client support for sessionless servers (MCP 2026-07-28). Each request carries the client's
+ * identity and capabilities. Input requests arrive in a result, and the original request is resent
+ * with the responses. Change notifications arrive on a long-lived subscriptions/listen request. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,8 +8,8 @@
 #include "mcp/protocol.h"
 
 enum {
-	ROUNDS_MAX = 64,       /* of questions, in one request */
-	LISTEN_AGAIN_MS = 5000 /* after the stream of changes broke */
+	ROUNDS_MAX = 64,       /* input_required results allowed per request */
+	LISTEN_AGAIN_MS = 5000 /* delay before reopening subscriptions/listen */
 };
 
 bool client_modern_begin(struct mcp_client *c, int64_t now_ms, const json_t *error)
@@ -81,11 +82,12 @@ void client_modern_describe(const struct mcp_client *c, json_t *params)
 	    meta, MCP_META("clientInfo"),
 	    json_pack("{s:s, s:s}", "name", "erlmcp", "version", ERLMCP_VERSION));
 	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), able);
-	/* As with all servers: each client hears what it wants. */
+	/* Request all log levels, as for any upstream. Messages are filtered per downstream
+	 * client. */
 	(void)json_object_set_new(meta, MCP_META("logLevel"), json_string("debug"));
 }
 
-/* --- Questions ----------------------------------------------------------------------------- */
+/* --- Input requests -------------------------------------------------------------------------- */
 
 static void refuse(struct mcp_client *c, struct request *r, const char *why)
 {
@@ -95,7 +97,7 @@ static void refuse(struct mcp_client *c, struct request *r, const char *why)
 	client_drop(c, r);
 }
 
-/* The same request, with all answers. */
+/* Resend the request under a new ID, with the collected input responses and requestState. */
 static void ask_again(struct mcp_client *c, struct request *r)
 {
 	json_t *params = json_copy(r->params);
@@ -109,7 +111,8 @@ static void ask_again(struct mcp_client *c, struct request *r)
 	json_decref(params);
 }
 
-/* False: there is no room for it. */
+/* Register an input request and emit its event. Returns false if input requests are disabled, no
+ * slot is free, or the request has no method. */
 static bool take_question(struct mcp_client *c, struct request *r, const char *name, json_t *asked)
 {
 	struct question *q = c->questions;
@@ -183,7 +186,7 @@ void client_modern_answer(struct mcp_client *c, struct question *q, json_t *resu
 	free(name);
 }
 
-/* --- Changes ------------------------------------------------------------------------------- */
+/* --- Change notifications -------------------------------------------------------------------- */
 
 void client_modern_tick(struct mcp_client *c, int64_t now_ms)
 {
@@ -209,5 +212,5 @@ void client_modern_deaf(struct mcp_client *c, int64_t now_ms, const json_t *erro
 	c->deaf = c->deaf || error != NULL;
 	c->listens = 0;
 	c->listen_ms = now_ms + LISTEN_AGAIN_MS;
-	c->again = true; /* nobody told of what changed meanwhile */
+	c->again = true; /* change notifications may have been missed */
 }

@@ -1,4 +1,4 @@
-/* The registry of functions: every entry is documented, and the document is made of it. */
+/* Tests for the API function registry, its help text and the reference generated from it. */
 #include "api/api.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* What Erlang nodes offer, read out of the replicated state. */
+/* Tests for reading the catalog entries that Erlang nodes have registered in the store. */
 #include "api/erlang_registry.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@ static void offer(struct store *s, const char *node, uint32_t creation, const ch
 
 	buf_init(&b, COMMAND_MAX);
 	command_create(&b, &h, &id, &attrs);
-	(void)apply(s, &b); /* perhaps it is there already */
+	(void)apply(s, &b); /* the session may already exist */
 	h = head_at(1000);
 	command_put(&b, &h, &id, &key, (const uint8_t *)value, sizeof value - 1);
 	assert_int_equal(apply(s, &b).result, RESULT_OK);

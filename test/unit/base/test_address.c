@@ -1,4 +1,4 @@
-/* Addresses of both kinds, and those that only look different. */
+/* Tests for IPv4, IPv6 and IPv4-mapped socket addresses. */
 #include "base/address.h"
 
 #include <arpa/inet.h>
@@ -38,7 +38,8 @@ TEST(both_kinds_are_read_and_written)
 	assert_int_equal(address_port(&a), 80);
 }
 
-/* A peer keeps the resolver's last answer there, for when the resolver is cut off as well. */
+/* A peer's last resolved address is cached in the output argument, for use when DNS is also
+ * unreachable. */
 TEST(a_name_leaves_the_address_as_it_was)
 {
 	const union address before = of("10.0.0.1");
@@ -50,7 +51,7 @@ TEST(a_name_leaves_the_address_as_it_was)
 	assert_memory_equal(&a, &before, sizeof a);
 }
 
-/* As a socket for both kinds tells it. */
+/* Dual-stack sockets report IPv4 peers as IPv4-mapped IPv6 addresses. */
 TEST(an_ipv4_host_has_one_form)
 {
 	struct sockaddr_in6 mapped = {.sin6_family = AF_INET6, .sin6_port = htons(4369)};

@@ -1,4 +1,4 @@
-/* One rule for text in JSON, whoever writes it. */
+/* Tests that all JSON writers escape and sanitize strings consistently. */
 #include "base/json_text.h"
 
 #include <string.h>
@@ -7,7 +7,8 @@
 #include "base/utf8.h"
 #include "testing.h"
 
-/* jansson reads what is written back as `meant`, by either way of writing. */
+/* Assert that both json_text() and printable_json() produce a JSON string that jansson decodes as
+ * `expected`. */
 static void assert_meant(const char *text, const char *meant)
 {
 	json_t *j = json_text(text);
@@ -49,7 +50,7 @@ TEST(each_byte_that_is_no_utf8_is_replaced)
 	assert_meant("\xff", UTF8_REPLACEMENT);
 	assert_meant("a\xc3", "a" UTF8_REPLACEMENT);
 	assert_meant("\xc0\x80", UTF8_REPLACEMENT UTF8_REPLACEMENT);
-	/* a surrogate, and what is beyond Unicode */
+	/* A surrogate, and a code point above U+10FFFF. */
 	assert_meant("\xed\xa0\x80z", UTF8_REPLACEMENT UTF8_REPLACEMENT UTF8_REPLACEMENT "z");
 	assert_meant("\xf4\x90\x80\x80",
 	             UTF8_REPLACEMENT UTF8_REPLACEMENT UTF8_REPLACEMENT UTF8_REPLACEMENT);

@@ -1,5 +1,6 @@
-/* A desktop client and nodes that die, in virtual time: what is asked where, and what the client is
- * told. Nodes are http://a, http://b and http://c; the first that is asked is a. */
+/* Test fixture for the stdio bridge. The test acts as the client and the nodes in virtual time, and
+ * checks a trace of HTTP requests and client output. The nodes are http://a, http://b and http://c;
+ * the first request goes to a. */
 #ifndef UNIT_BRIDGE_BRIDGE_FIXTURE_H
 #define UNIT_BRIDGE_BRIDGE_FIXTURE_H
 
@@ -25,16 +26,19 @@
 	":\"2026-07-28\"}" params "}}\n"
 #define DONE(id) "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"result\":{}}"
 
+/* A bridge under test, with its virtual clock and the actions it has produced. */
 struct scene {
 	struct bridge *b;
 	int64_t now_ms;
-	struct buf trace;   /* of what was to be done since the last look; without probes */
+	struct buf trace;   /* actions since the last drain_trace(), excluding probes */
 	struct buf heads;   /* headers of the last request */
-	uint64_t asked;     /* the last exchange but for probes, */
-	uint64_t probes[3]; /* ... and those, by node */
+	uint64_t asked;     /* ID of the latest HTTP request, excluding probes */
+	uint64_t probes[3]; /* ID of the latest readiness probe to each node */
 	bool ended;
 };
 
+/* Record a bridge action. The trace shows client output as "> TEXT" and HTTP requests as "METHOD
+ * NODE". */
 static inline void take(struct scene *s, const struct bridge_action *a)
 {
 	if (a->type == BRIDGE_SAY)
@@ -53,6 +57,7 @@ static inline void take(struct scene *s, const struct bridge_action *a)
 	buf_printf(&s->trace, "%s %c%s\n", a->method, a->url[7], a->once ? " once" : "");
 }
 
+/* Record all pending bridge actions in the fixture. */
 static inline void run(struct scene *s)
 {
 	struct bridge_action a;
@@ -61,7 +66,8 @@ static inline void run(struct scene *s)
 		take(s, &a);
 }
 
-/* What was done since the last time. */
+/* Process pending bridge actions, then return and clear the trace. The result is a static buffer
+ * that the next call overwrites. */
 static const char *done(struct scene *s)
 {
 	static char text[8192];
@@ -72,16 +78,19 @@ static const char *done(struct scene *s)
 	return text;
 }
 
+/* Return true if the headers of the latest HTTP request contain line. */
 static inline bool head_has(struct scene *s, const char *line)
 {
 	return strstr(buf_text(&s->heads), line) != NULL;
 }
 
+/* Pass text to the bridge as input from the stdio client. */
 static inline void say(struct scene *s, const char *text)
 {
 	bridge_input(s->b, s->now_ms, text, strlen(text));
 }
 
+/* Advance virtual time by at least ms milliseconds, running the bridge's timers. */
 static inline void pass(struct scene *s, int64_t ms)
 {
 	for (int64_t end = s->now_ms + ms; s->now_ms < end;) {
@@ -91,6 +100,7 @@ static inline void pass(struct scene *s, int64_t ms)
 	}
 }
 
+/* Deliver HTTP response headers with the session ID "s1". streams selects an SSE response. */
 static inline void head(struct scene *s, uint64_t exchange, unsigned code, bool streams)
 {
 	const struct bridge_head h = {.code = code, .streams = streams, .session = "s1"};
@@ -98,12 +108,13 @@ static inline void head(struct scene *s, uint64_t exchange, unsigned code, bool 
 	bridge_head(s->b, s->now_ms, exchange, &h);
 }
 
+/* Deliver part of an HTTP response body to the bridge. */
 static inline void body(struct scene *s, uint64_t exchange, const char *text)
 {
 	bridge_body(s->b, s->now_ms, exchange, text, strlen(text));
 }
 
-/* A whole response that is no stream. */
+/* Deliver a complete, non-streaming HTTP response to the bridge. */
 static inline void answer(struct scene *s, uint64_t exchange, unsigned code, const char *text)
 {
 	head(s, exchange, code, false);
@@ -111,11 +122,14 @@ static inline void answer(struct scene *s, uint64_t exchange, unsigned code, con
 	bridge_over(s->b, s->now_ms, exchange, NULL, true);
 }
 
+/* Fail an HTTP request with a connection reset. sent indicates that the node may have received the
+ * request. */
 static inline void broke(struct scene *s, uint64_t exchange, bool sent)
 {
 	bridge_over(s->b, s->now_ms, exchange, "connection reset", sent);
 }
 
+/* Create a bridge that uses node a and has no session. Release it with teardown(). */
 static inline void begin(struct scene *s)
 {
 	static const char *const urls[] = {"http://a/mcp", "http://b/mcp", "http://c/mcp"};
@@ -125,7 +139,7 @@ static inline void begin(struct scene *s)
 	buf_init(&s->trace, SIZE_MAX);
 	buf_init(&s->heads, SIZE_MAX);
 	s->now_ms = 1000;
-	/* Which node is the first is random. */
+	/* The bridge picks its first node at random, so find a seed that picks node a. */
 	for (config.seed = 1;; config.seed++) {
 		assert_int_equal(bridge_new(&config, s->now_ms, &s->b), ST_OK);
 		say(s, MODERN("\"first\"", "ping", ""));
@@ -137,6 +151,7 @@ static inline void begin(struct scene *s)
 	(void)done(s);
 }
 
+/* Free the bridge and the fixture's buffers. */
 static inline void end(struct scene *s)
 {
 	bridge_free(s->b);
@@ -144,7 +159,8 @@ static inline void end(struct scene *s)
 	buf_close(&s->heads);
 }
 
-/* Has the client asked for the tools? */
+/* Complete a tools/list request, so that the bridge knows the mutating tool "write" and the
+ * read-only tool "look". */
 static inline void list_tools(struct scene *s)
 {
 	static const char list[] =
@@ -159,7 +175,8 @@ static inline void list_tools(struct scene *s)
 	(void)done(s);
 }
 
-/* A session at a, and its stream: returned. */
+/* Set up the fixture and initialize an MCP session on node a. Returns the HTTP request ID of the
+ * session's GET stream. */
 static inline uint64_t open_session(struct scene *s)
 {
 	begin(s);

@@ -1,7 +1,7 @@
-/* What becomes of requests whose node dies, with and without a session. */
+/* Tests for bridge failover when a node fails during a request, with and without a session. */
 #include "bridge_fixture.h"
 
-/* --- Sessions --------------------------------------------------------------------------------- */
+/* --- Sessions -------------------------------------------------------------------------------- */
 
 TEST(requests_wait_for_their_session)
 {
@@ -33,7 +33,7 @@ TEST(the_rest_of_an_answer_is_read_at_another_node)
 	assert_string_equal(
 	    done(&s), "> {\"jsonrpc\":\"2.0\", \"method\":\"notifications/progress\"}\nGET b\n");
 	assert_true(head_has(&s, "Last-Event-ID: 9-1\n"));
-	/* That one is fenced: it says to come again. */
+	/* Node b is fenced, so it ends the stream with a retry hint. */
 	head(&s, s.asked, 200, true);
 	body(&s, s.asked, "id: 9-1_ff\nretry: 200\ndata: \n\n");
 	bridge_over(s.b, s.now_ms, s.asked, NULL, true);
@@ -118,7 +118,8 @@ TEST(a_lost_session_begins_anew_with_all_that_was_set)
 	old = s.asked;
 	say(&s, "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"ping\"}\n");
 	(void)done(&s);
-	/* This one was refused; what became of the other one nobody can say any more. */
+	/* Call 7 is rejected because the session no longer exists. The outcome of call 6 is now
+	 * unknown. */
 	answer(&s, s.asked, 404, "{}");
 	assert_string_equal(done(&s), "POST a\n");
 	broke(&s, old, true);
@@ -151,7 +152,7 @@ TEST(a_stream_that_was_away_says_that_lists_may_have_changed)
 	end(&s);
 }
 
-/* --- Without sessions ------------------------------------------------------------------------- */
+/* --- Sessionless requests -------------------------------------------------------------------- */
 
 TEST(headers_say_what_the_body_does)
 {
@@ -182,7 +183,7 @@ TEST(a_call_without_a_session_has_a_name_too)
 	broke(&s, s.asked, true);
 	assert_string_equal(done(&s), "POST b once\n");
 	assert_true(head_has(&s, name));
-	/* No node comes back: it may have been done. */
+	/* No node recovers, so the outcome of the call is unknown. */
 	while (s.now_ms < 1000 + 2 * BRIDGE_GIVE_UP_MS) {
 		if (strstr(done(&s), "\"text\":\"Outcome unknown") != NULL)
 			break;

@@ -1,7 +1,7 @@
-/* Nodes that hold or refuse requests, and what the client itself says. */
+/* Tests for the bridge's handling of unresponsive nodes, rejected requests and client input. */
 #include "bridge_fixture.h"
 
-/* --- Nodes ------------------------------------------------------------------------------------ */
+/* --- Node failures --------------------------------------------------------------------------- */
 
 TEST(a_node_that_is_cut_off_holds_no_call)
 {
@@ -15,7 +15,7 @@ TEST(a_node_that_is_cut_off_holds_no_call)
 	probe = s.probes[0];
 	assert_int_not_equal(probe, 0);
 	pass(&s, BRIDGE_PROBE_MS + 100);
-	/* The call, and the session's stream. */
+	/* Both the session's stream and the call move to node b. */
 	assert_string_equal(done(&s), "GET b\nPOST b once\n");
 	end(&s);
 }
@@ -76,7 +76,7 @@ TEST(refusals_are_told_with_the_id_of_their_request)
 	end(&s);
 }
 
-/* --- The client ------------------------------------------------------------------------------- */
+/* --- Client input ---------------------------------------------------------------------------- */
 
 TEST(what_is_no_message_is_refused)
 {
@@ -122,12 +122,12 @@ TEST(a_cancelled_call_is_not_answered)
 	say(&s, cancel);
 	assert_string_equal(done(&s), "POST a\n");
 	answer(&s, s.asked, 202, "");
-	/* The call came behind its cancellation. */
+	/* The call reached the node after its cancellation, so the cancellation is sent again. */
 	head(&s, call, 200, true);
 	assert_string_equal(done(&s), "POST a\n");
 	body(&s, call, "data: " DONE("7") "\n\n");
 	assert_string_equal(done(&s), "");
-	/* Without a session the end of the connection says it. */
+	/* A sessionless call is canceled by closing its connection. */
 	list_tools(&s);
 	say(&s, MODERN("7", "tools/call", ",\"name\":\"write\""));
 	(void)done(&s);
@@ -165,7 +165,7 @@ TEST(a_session_that_cannot_be_ended_ends_by_itself)
 	say(&s, CALL("7", "t"));
 	(void)done(&s);
 	bridge_input_ended(s.b, s.now_ms, false);
-	/* Nobody hears any more what became of the call. */
+	/* The bridge stops waiting for the result of the call. */
 	assert_non_null(strstr(done(&s), "Outcome unknown"));
 	assert_true(s.asked != 0 && !s.ended);
 	pass(&s, BRIDGE_LEAVE_MS);

@@ -89,7 +89,8 @@ TEST(a_body_that_is_too_short_is_malformed)
 
 		buf_init(&b, 4096);
 		client_frame_encode(&b, &frames[i]);
-		/* The fixed part, cut: the length says so, so that nothing is waited for. */
+		/* Truncate the fixed fields and adjust the length prefix, so that the frame appears
+		 * complete. */
 		for (size_t n = 5; n < b.len - frames[i].len; n++) {
 			const uint8_t head = b.base[3];
 

@@ -5,7 +5,7 @@
 
 #define ALARM "{\"text\":\"disk full: free some space\",\"since_ms\":88000}"
 
-/* The third is lost; the first two say the same about a disk. */
+/* Status of a cluster in which n3 is unreachable, and n1 and n2 report the same disk alarm. */
 static const char degraded[] =
     "{\"version\":1,\"node\":\"erlmcp@n1\",\"state\":\"degraded\",\"side\":\"majority\","
     "\"serving\":true,\"reachable\":2,\"needed\":2,\"leader\":\"erlmcp@n2\","
@@ -91,7 +91,7 @@ static const char cut_off[] =
     "{\"name\":\"erlmcp@n3\",\"role\":\"follower\",\"self\":false,\"heard\":false,"
     "\"state\":null,\"last_contact_ms\":null,\"rtt_us\":null,\"lag\":null}]}";
 
-/* Whether n2 leads by now, and what was committed without it, it does not know. */
+/* A partitioned node cannot know whether n2 has become leader or what has been committed since. */
 TEST(a_node_that_is_cut_off_says_nothing_that_it_cannot_know)
 {
 	struct buf b;
@@ -110,7 +110,7 @@ TEST(a_node_that_is_cut_off_says_nothing_that_it_cannot_know)
 	buf_close(&b);
 }
 
-/* In a cluster of Kubernetes they are: nothing is cut off, and no line is too long. */
+/* Long node names are common in Kubernetes. They must not be truncated or make a line too long. */
 TEST(long_names_stand_on_lines_of_their_own)
 {
 	static const char status[] =
@@ -128,7 +128,7 @@ TEST(long_names_stand_on_lines_of_their_own)
 	buf_close(&b);
 }
 
-/* It runs: neither is it lost, nor is anything cut. */
+/* A rejected member is running, so it must not be shown as unreachable or partitioned. */
 TEST(a_member_that_is_refused_is_told_as_that)
 {
 	static const char status[] =
@@ -196,7 +196,7 @@ TEST(long_sentences_are_broken_at_80_columns)
 	buf_close(&b);
 }
 
-/* A node of another version may leave out what this program knows. */
+/* A node that runs a different version may omit fields that the CLI expects. */
 TEST(missing_fields_are_shown_as_unknown)
 {
 	struct buf b;

@@ -18,7 +18,7 @@ static uint64_t id_of(char peer)
 	return (uint64_t)(peer - 'a') + 1;
 }
 
-/* Fills in what all events have. */
+/* Fill in the fields common to all events and pass the event to the cluster module. */
 static void step(struct one_room *r, char peer, struct cluster_event ev)
 {
 	char name[NODE_NAME_MAX];
@@ -125,7 +125,7 @@ struct wire_heartbeat room_heartbeat(const struct one_room *r, char peer)
 	heartbeat.names[0] = wire_name_hash(name);
 	heartbeat.names[1] = wire_name_hash("erlmcp@a");
 	heartbeat.rows[0].version = 1;
-	heartbeat.rows[0].edges[1].up = true; /* it hears this node */
+	heartbeat.rows[0].edges[1].up = true; /* the peer receives this node's heartbeats */
 	heartbeat.rows[1].age_ms = WIRE_AGE_UNKNOWN;
 	return heartbeat;
 }

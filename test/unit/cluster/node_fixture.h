@@ -1,6 +1,8 @@
-/* One cluster module alone, with its peers and its Raft played by hand: for arithmetic that a
- * whole simulated cluster would blur. The room is a founder, erlmcp@a with raft id 1; b, c, ...
- * have 2, 3, ... Time starts at one second. */
+/* Test fixture for a single cluster module. The test supplies the peer messages and the Raft state,
+ * so it can check exact values that a full simulation would obscure.
+ *
+ * The node under test is the initial member erlmcp@a, with Raft ID 1. Peers 'b', 'c' and so on have
+ * the IDs 2, 3 and so on. Time starts at one second. */
 #ifndef UNIT_CLUSTER_NODE_FIXTURE_H
 #define UNIT_CLUSTER_NODE_FIXTURE_H
 
@@ -9,34 +11,45 @@
 
 enum { ROOM_START_US = 1000000 };
 
+/* A single cluster module under test, with its inputs and latest output. */
 struct one_room {
 	struct cluster *c;
-	struct raft_view view; /* changed freely by the test */
+	struct raft_view view; /* Raft state; the test may modify it */
 	int64_t now_us;
-	uint64_t run;                   /* process of every peer, as they say */
-	struct cluster_actions actions; /* of the last step */
+	uint64_t run;                   /* process run ID sent in all peer messages */
+	struct cluster_actions actions; /* output of the last step */
 };
 
-/* n voters; leads: this node leads term 5, else b does. All links are up, nothing was heard. */
+/* Create the node under test as one of n voters. The leader of term 5 is this node if is_leader is
+ * set, and peer 'b' otherwise. All links are up, but no heartbeat has been received. */
 void room_open(struct one_room *r, size_t n, unsigned quorum_size, bool leads);
+
+/* Free the cluster module under test. */
 void room_close(struct one_room *r);
 
+/* Deliver a timer tick at the fixture's current time, without advancing the clock. */
 void room_tick(struct one_room *r);
-/* A plausible heartbeat of peer ('b', ...): a follower of this node, or the leader b, in term 5. */
+/* Build a valid term 5 heartbeat from peer ('b', 'c' and so on). The peer's role follows from the
+ * leader in the fixture's Raft state. */
 struct wire_heartbeat room_heartbeat(const struct one_room *r, char peer);
-/* Deliver it over the link of this epoch (1 is the present one). */
+/* Deliver a heartbeat from peer over the link with the given epoch. The initial links have epoch
+ * 1. */
 void room_say(struct one_room *r, char peer, uint64_t epoch,
               const struct wire_heartbeat *heartbeat);
-/* Any message, over that link. */
+/* Deliver a cluster message from peer over the link with the given epoch. A valid header is
+ * prepended to body. */
 void room_message(struct one_room *r, char peer, uint64_t epoch, enum wire_type type,
                   const struct buf *body);
-/* What becomes of a link; a life line beside it, between these ends. */
+/* Notify the node that its link to peer has a liveness connection with the given endpoints. */
 void room_link_life(struct one_room *r, char peer, uint64_t epoch, const struct link_ends *ends);
+
+/* Deliver a link event, such as CLUSTER_LINK_UP, for the link to peer with the given epoch. */
 void room_link(struct one_room *r, enum cluster_event_type type, char peer, uint64_t epoch);
-/* The n-th action of this type in the last step; NULL: fewer. */
+/* Return the nth action (counted from 0) of the given type that the last step produced, or NULL if
+ * there is none. */
 const struct cluster_action *room_action(const struct one_room *r, enum cluster_action_type type,
                                          size_t nth);
-/* The heartbeat sent to peer in the last step. Fails the test when there is none. */
+/* Return the heartbeat sent to peer in the last step. Fails the test if none was sent. */
 struct wire_heartbeat room_sent(const struct one_room *r, char peer);
 
 #endif

@@ -11,7 +11,7 @@
 
 enum { STEP_US = 1000 };
 
-/* --- Clocks, names, trace ------------------------------------------------------------ */
+/* --- Clocks, names and tracing --------------------------------------------------------------- */
 
 int64_t sim_clock_us(const struct sim_node *node)
 {
@@ -50,7 +50,7 @@ static void trace(struct sim_node *node, const char *fmt, ...)
 	buf_u8(&s->trace, '\n');
 }
 
-/* --- The network --------------------------------------------------------------------- */
+/* --- Network --------------------------------------------------------------------------------- */
 
 static struct sim_node *node_by_name(struct sim *s, const char *name)
 {
@@ -111,7 +111,7 @@ static void on_raft_send(void *arg, const struct sim_raft_message *m)
 		post(node->sim, node->at, to->at, m, sizeof *m, true);
 }
 
-/* --- One node ------------------------------------------------------------------------ */
+/* --- Cluster actions ------------------------------------------------------------------------- */
 
 static bool muted(const struct sim_node *node)
 {
@@ -132,7 +132,7 @@ static void bootstrap(struct sim_node *node)
 	sim_raft_start(&node->raft, sim_clock_us(node));
 }
 
-/* Leader: one change of the configuration, as consensus/ would propose it. */
+/* Append one configuration change to the leader's log, as the consensus module would. */
 static void change_config(struct sim_node *node, const struct cluster_action *a)
 {
 	struct sim_config config = *sim_raft_config(&node->raft);
@@ -141,7 +141,7 @@ static void change_config(struct sim_node *node, const struct cluster_action *a)
 	while (i < config.n && config.members[i].id != a->raft_id)
 		i++;
 	if (a->type == CLUSTER_PLAN || a->type == CLUSTER_PLAN_END) {
-		config.plan = a->plan; /* all zero at the end */
+		config.plan = a->plan; /* zeroed when the plan ends */
 	} else if (a->type == CLUSTER_EXPEL) {
 		assert(i < config.n);
 		config.members[i] = config.members[--config.n];
@@ -202,7 +202,8 @@ static void perform_change(struct sim_node *node, const struct cluster_action *a
 	}
 }
 
-/* False when the node is gone and the rest of its actions with it. */
+/* Execute one cluster action. Returns false if it stopped the node, in which case the remaining
+ * actions must be skipped. */
 static bool perform(struct sim_node *node, const struct cluster_action *a)
 {
 	struct sim *s = node->sim;
@@ -257,7 +258,7 @@ static bool perform(struct sim_node *node, const struct cluster_action *a)
 	return true;
 }
 
-/* --- Steps ---------------------------------------------------------------------------- */
+/* --- Node events and lifecycle --------------------------------------------------------------- */
 
 static void step(struct sim_node *node, struct cluster_event *ev)
 {
@@ -323,7 +324,8 @@ static void link_open(struct sim *s, size_t a, size_t b)
 	link_event(&s->nodes[b], &s->nodes[a], true, number);
 }
 
-/* The room itself is freed by the caller: an action of it may be at hand. */
+/* Mark a node as stopped and close its links. The caller frees the cluster module, because one of
+ * its actions may still be in use. */
 static void node_stop(struct sim_node *node)
 {
 	struct sim *s = node->sim;
@@ -388,11 +390,11 @@ void sim_resume(struct sim *s, char node)
 {
 	trace(sim_node(s, node), "continues");
 	sim_node(s, node)->paused = false;
-	if (s->broken_clocks) /* as under a hypervisor */
+	if (s->broken_clocks) /* the clock stops, as in a paused virtual machine */
 		sim_node(s, node)->zero_us -= s->now_us - sim_node(s, node)->paused_us;
 }
 
-/* --- Making and freeing -------------------------------------------------------------- */
+/* --- Setup and teardown ---------------------------------------------------------------------- */
 
 static void init_node(struct sim *s, size_t at, const struct sim_options *o)
 {
@@ -458,14 +460,14 @@ void sim_free(struct sim *s)
 	free(s);
 }
 
-/* --- Faults -------------------------------------------------------------------------- */
+/* --- Fault injection ------------------------------------------------------------------------- */
 
 void sim_drop_link(struct sim *s, char a, char b)
 {
 	link_close(s, sim_node(s, a)->at, sim_node(s, b)->at);
 }
 
-/* --- Running ------------------------------------------------------------------------- */
+/* --- Main loop ------------------------------------------------------------------------------- */
 
 static void deliver(struct sim *s, size_t from, size_t to, struct sim_packet *p)
 {
@@ -505,7 +507,8 @@ static void run_way(struct sim *s, size_t from, size_t to)
 	}
 }
 
-/* Links of running nodes come up when nothing is in the way, and are closed for silence. */
+/* Connect two running nodes if neither direction is blocked. Close their link if it has timed out
+ * or needs to be reopened. */
 static void run_link(struct sim *s, size_t a, size_t b)
 {
 	bool open = !s->ways[a][b].cut && !s->ways[b][a].cut;
@@ -543,7 +546,7 @@ static void run_step(struct sim *s)
 			if (i != j)
 				run_way(s, i, j);
 			if (i < j)
-				run_link(s, i, j); /* what waits is read before the end */
+				run_link(s, i, j); /* deliver queued packets before closing */
 		}
 	}
 	for (size_t i = 0; i < s->n; i++) {
@@ -558,7 +561,7 @@ void sim_run_ms(struct sim *s, int64_t ms)
 		run_step(s);
 }
 
-/* --- Doing and asking ---------------------------------------------------------------- */
+/* --- Test operations ------------------------------------------------------------------------- */
 
 void sim_transfer(struct sim *s, char to)
 {

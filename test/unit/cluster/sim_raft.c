@@ -38,7 +38,7 @@ static bool is_voter(const struct sim_raft *r, uint64_t id)
 	return false;
 }
 
-/* Line the book about peers up with the newest configuration, keeping what is known. */
+/* Rearrange peers[] to match the latest configuration, preserving the progress of known peers. */
 static void follow_config(struct sim_raft *r)
 {
 	const struct sim_config *config = sim_raft_config(r);
@@ -106,7 +106,7 @@ static void post(struct sim_raft *r, struct sim_raft_message *m, enum sim_raft_t
 	r->send(r->arg, m);
 }
 
-/* --- Leading ------------------------------------------------------------------------- */
+/* --- Leader ---------------------------------------------------------------------------------- */
 
 static void send_log(struct sim_raft *r, uint64_t to)
 {
@@ -210,7 +210,7 @@ void sim_raft_transfer(struct sim_raft *r, int64_t now_us, uint64_t to)
 	post(r, &m, SIM_TIMEOUT_NOW, to, r->term);
 }
 
-/* --- Elections ----------------------------------------------------------------------- */
+/* --- Elections ------------------------------------------------------------------------------- */
 
 static void tally(struct sim_raft *r, int64_t now_us);
 
@@ -303,7 +303,7 @@ static void on_vote(struct sim_raft *r, int64_t now_us, const struct sim_raft_me
 	tally(r, now_us);
 }
 
-/* --- Following ----------------------------------------------------------------------- */
+/* --- Follower -------------------------------------------------------------------------------- */
 
 static void on_append(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
@@ -327,7 +327,8 @@ static void on_append(struct sim_raft *r, int64_t now_us, const struct sim_raft_
 	}
 	while (at <= m->last && at <= r->last && m->log[at].term == r->log[at].term)
 		at++;
-	/* A shorter log of the same leader is only late: nothing is cut off for it. */
+	/* A message that holds only a prefix of the local log was delayed and must not truncate the
+	 * log. */
 	if (at <= m->last) {
 		assert(at > r->commit);
 		memcpy(r->log, m->log, sizeof r->log);
@@ -342,7 +343,7 @@ static void on_append(struct sim_raft *r, int64_t now_us, const struct sim_raft_
 static void on_appended(struct sim_raft *r, int64_t now_us, const struct sim_raft_message *m)
 {
 	if (m->term > r->term)
-		set_term(r, m->term, now_us); /* a leader that meets a newer term steps down */
+		set_term(r, m->term, now_us); /* a leader steps down on a higher term */
 	if (r->role != ROLE_LEADER || m->term != r->term)
 		return;
 	for (size_t i = 0; i < MEMBERS_MAX; i++) {

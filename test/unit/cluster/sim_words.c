@@ -1,5 +1,5 @@
-/* The words that a scenario is told with: cuts, waiting, questions, and the invariants. What moves
- * the simulated world is in sim_cluster.c. */
+/* Helpers for simulated cluster tests: partitions, waiting, status queries and invariant checks.
+ * The simulation loop is in sim_cluster.c. */
 #include "sim_cluster.h"
 
 #include <assert.h>
@@ -19,7 +19,7 @@ struct sim_node *sim_node_by_id(struct sim *s, uint64_t raft_id)
 	return NULL;
 }
 
-/* --- Cuts --- */
+/* --- Partitions ------------------------------------------------------------------------------ */
 
 void sim_cut_way(struct sim *s, char from, char to)
 {
@@ -58,7 +58,7 @@ void sim_heal(struct sim *s)
 	}
 }
 
-/* --- Waiting and asking --- */
+/* --- Waiting and status queries -------------------------------------------------------------- */
 
 void sim_expect(struct sim *s, char node, const char *names)
 {
@@ -144,7 +144,7 @@ bool sim_may_serve(struct sim *s, char name)
 	return cluster_may_serve(node->cluster, &view, sim_clock_us(node));
 }
 
-/* --- Orders --- */
+/* --- Operator commands ----------------------------------------------------------------------- */
 
 static enum status judge(struct sim *s, const struct order *order, const char **ret_text)
 {
@@ -186,7 +186,7 @@ enum status sim_order_cancel(struct sim *s, const char **ret_text)
 	return judge(s, &order, ret_text);
 }
 
-/* --- The trace --- */
+/* --- Trace ----------------------------------------------------------------------------------- */
 
 const char *sim_trace(struct sim *s)
 {
@@ -227,7 +227,8 @@ static void check_lease(struct sim *s, size_t holder)
 		if (lease_confirmed_until_us(node->cluster, &view) <= sim_clock_us(node))
 			continue;
 		leader = sim_node_by_id(s, view.leader_id);
-		/* Followers of a leader that hands over are confirmed a little longer. */
+		/* After a leader releases its lease for a transfer, its followers may briefly
+		 * remain confirmed. */
 		if (leader == l || (leader != node && leader->released_term == view.term))
 			continue;
 		(void)fputs(sim_trace(s), stderr);

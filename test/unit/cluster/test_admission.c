@@ -1,4 +1,4 @@
-/* Lost disks, rolled-back disks, newcomers. */
+/* Tests for the admission of new members and of members whose disk was lost or rolled back. */
 #include <string.h>
 
 #include "node_fixture.h"
@@ -35,7 +35,8 @@ TEST(a_member_with_an_empty_disk_is_replaced_by_its_new_incarnation)
 	sim_free(s);
 }
 
-/* Admitted, but its promises are those of this very process: it need not keep quiet. */
+/* A newly admitted member may vote immediately: no earlier process can have made promises under its
+ * ID. */
 TEST(a_member_admitted_in_this_process_is_not_muted_but_mutes_after_a_restart)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -52,7 +53,7 @@ TEST(a_member_admitted_in_this_process_is_not_muted_but_mutes_after_a_restart)
 	sim_free(s);
 }
 
-/* Two of two are needed, so nobody may decide that the lost one is lost. */
+/* The quorum is 2 of 2, so the removal of the lost incarnation cannot be committed. */
 TEST(a_lost_disk_in_a_cluster_of_two_is_not_expelled_and_the_reason_is_shown)
 {
 	const struct sim_options options = {.quorum_size = 2, .seed = 1};
@@ -75,7 +76,8 @@ TEST(a_lost_disk_in_a_cluster_of_two_is_not_expelled_and_the_reason_is_shown)
 	sim_free(s);
 }
 
-/* A backup from before the last restart is put back: boot 2 again, where 3 was announced. */
+/* Restore a backup taken two restarts ago: the node reports boot 2, but its peers have seen boot
+ * 3. */
 TEST(a_rolled_back_disk_is_found_by_its_boot_counter_and_starts_over)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -107,12 +109,13 @@ TEST(a_rolled_back_disk_is_found_by_its_boot_counter_and_starts_over)
 	                "[ 1185] a: c lost\n"
 	                "[ 1185] b: c lost\n");
 	assert_true(sim_node(s, 'c')->disk.raft_id != backup.raft_id);
-	sim_start(s, "c"); /* the supervisor starts it again: empty, a new incarnation */
+	sim_start(s, "c"); /* supervisor restart: a new incarnation with an empty disk */
 	sim_await(s, "abc", CLUSTER_SERVING, 5000);
 	sim_free(s);
 }
 
-/* The backup is of the last start: the same boot counter, but another process announced it. */
+/* Restore a backup taken one restart ago: the boot counter matches the one that the peers saw, but
+ * the run ID differs. */
 TEST(a_disk_rolled_back_by_one_boot_is_found_by_the_process_that_announced_it)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -145,7 +148,8 @@ TEST(a_disk_rolled_back_by_one_boot_is_found_by_the_process_that_announced_it)
 	sim_free(s);
 }
 
-/* The identity survived, the log did not: the leader knows what was stored there. */
+/* The identity file is intact but the log is truncated. The leader knows which entries the member
+ * had stored. */
 TEST(a_log_that_lost_committed_entries_is_found_by_the_leader)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -188,7 +192,7 @@ TEST(what_a_rolled_back_member_says_does_not_count)
 	sim_kill(s, 'a');
 	sim_run_ms(s, 500);
 	assert_int_equal(sim_state(s, 'b'), CLUSTER_FENCED);
-	/* c and b would be a majority, if c could be believed. */
+	/* b and c would form a quorum if the rolled-back c were counted. */
 	sim_node(s, 'c')->disk = backup;
 	sim_start(s, "c");
 	sim_run_ms(s, 1000);
@@ -197,8 +201,8 @@ TEST(what_a_rolled_back_member_says_does_not_count)
 	sim_free(s);
 }
 
-/* Leadership comes to the newcomer between its promotion and the removal of what it was before:
- * nobody else leads who could do that. */
+/* The new incarnation becomes leader after its promotion but before its old incarnation is removed,
+ * so it must perform the removal itself. */
 TEST(a_newcomer_that_leads_removes_its_own_lost_incarnation)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -220,8 +224,10 @@ TEST(a_newcomer_that_leads_removes_its_own_lost_incarnation)
 	sim_free(s);
 }
 
-/* A leader of four voters, the last of them the lost incarnation of c, which is back. Five are
- * expected, so that three must be in sight, and b, which promises, does not hear this node. */
+/* Set up a leader that cannot remove a lost incarnation, and assert that it raises the alarm. Of
+ * its four voters, the last is the old incarnation of c, which has rejoined. A quorum size of 5
+ * requires three reachable voters, but b, although it sends promises, reports the leader as
+ * unreachable. */
 static void come_back(struct one_room *r)
 {
 	room_open(r, 3, 5, true);

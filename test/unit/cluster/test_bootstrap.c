@@ -1,4 +1,4 @@
-/* How empty members become one cluster, and what keeps them from becoming two. */
+/* Bootstrap tests: empty nodes must form exactly one cluster. */
 #include <stdio.h>
 #include <string.h>
 
@@ -42,7 +42,8 @@ TEST(all_founders_hold_the_same_record)
 	sim_free(s);
 }
 
-/* The record reaches only b; a dies with it. b offers it to c: same id, same members. */
+/* Node a crashes after its bootstrap record has reached only b. Node b forwards it to c with the
+ * same cluster ID and members. */
 TEST(a_record_is_offered_again_by_whoever_holds_it)
 {
 	struct sim *s = sim_new(3, NULL);
@@ -79,8 +80,8 @@ TEST(a_record_is_offered_again_by_whoever_holds_it)
 	sim_free(s);
 }
 
-/* c was not reached before the first commit: its incarnation is in the configuration, so the
- * leader lets it in under the same name and incarnation. */
+/* Node c is unreachable until after the first commit. It is already in the configuration, so the
+ * leader admits it under the same name and incarnation. */
 TEST(a_listed_member_that_missed_the_founding_is_invited_by_the_leader)
 {
 	struct sim *s = sim_new(3, NULL);
@@ -90,7 +91,7 @@ TEST(a_listed_member_that_missed_the_founding_is_invited_by_the_leader)
 	sim_cut(s, 'a', 'c');
 	sim_cut(s, 'b', 'c');
 	sim_await(s, "ab", CLUSTER_DEGRADED, 1000);
-	sim_run_ms(s, 1500); /* the links are given up, and the record in them */
+	sim_run_ms(s, 1500); /* the links time out, dropping the queued bootstrap record */
 	assert_int_equal(sim_state(s, 'c'), CLUSTER_FORMING);
 	sim_trace_clear(s);
 	sim_heal(s);
@@ -108,8 +109,8 @@ TEST(a_listed_member_that_missed_the_founding_is_invited_by_the_leader)
 	sim_free(s);
 }
 
-/* a and b founded and committed without c. Then b's disk is lost: a and c are a majority, but
- * nobody leads who could invite c. */
+/* Nodes a and b bootstrap and commit without c, then b loses its disk. Nodes a and c would form a
+ * quorum, but there is no leader to invite c. */
 TEST(a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads)
 {
 	struct sim *s = sim_new(3, NULL);
@@ -120,7 +121,7 @@ TEST(a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads)
 	sim_cut(s, 'a', 'c');
 	sim_cut(s, 'b', 'c');
 	sim_await(s, "ab", CLUSTER_DEGRADED, 1000);
-	sim_run_ms(s, 1500); /* the links are given up, and the record in them */
+	sim_run_ms(s, 1500); /* the links time out, dropping the queued bootstrap record */
 	c = sim_node(s, 'c')->disk.raft_id;
 	sim_kill(s, 'b');
 	sim_wipe(s, 'b');
@@ -135,7 +136,7 @@ TEST(a_record_is_offered_again_when_a_founder_lost_its_disk_and_nobody_leads)
 	sim_free(s);
 }
 
-/* The raft ids that this node's first entry names. */
+/* Store in ret_ids the Raft IDs of the configuration in the node's first log entry. */
 static void first_entry(struct sim *s, char node, uint64_t *ret_ids)
 {
 	const struct sim_raft *r = &sim_node(s, node)->raft;
@@ -146,8 +147,8 @@ static void first_entry(struct sim *s, char node, uint64_t *ret_ids)
 		ret_ids[i] = config->members[i].id;
 }
 
-/* e missed the founding, b was replaced since. Who then gives e the record must not put b's
- * new incarnation into it: everybody's first entry is the same. */
+/* Node e misses the bootstrap, and b is then replaced. The bootstrap record sent to e must list b's
+ * original incarnation, so that the first log entry is identical on all nodes. */
 TEST(a_record_that_is_offered_late_names_the_founders_and_not_their_successors)
 {
 	struct sim *s = sim_new(5, NULL);
@@ -177,8 +178,9 @@ TEST(a_record_that_is_offered_late_names_the_founders_and_not_their_successors)
 	sim_free(s);
 }
 
-/* c has founded and answered; then its disk went back to the time before. Its incarnation is
- * in the record, but it has forgotten what it voted for. It says hello before it heartbeats. */
+/* After c has participated in the cluster, its disk is rolled back to before the bootstrap. The
+ * bootstrap record lists its incarnation, but it has lost its votes. Its hello arrives before its
+ * first heartbeat. */
 TEST(a_member_whose_disk_went_back_to_before_the_founding_is_not_given_the_record)
 {
 	struct sim *s = sim_new(5, NULL);
@@ -247,7 +249,7 @@ TEST(members_that_expect_different_names_say_so_and_do_not_found)
 	                "[   54] b: c connected\n");
 	for (char node = 'a'; node <= 'c'; node++)
 		assert_int_equal(sim_state(s, node), CLUSTER_FORMING);
-	/* The remedy is followed. */
+	/* Apply the fix that the alarm suggests. */
 	sim_kill(s, 'b');
 	sim_expect(s, 'b', "abc");
 	sim_trace_clear(s);
@@ -268,7 +270,7 @@ TEST(members_that_expect_different_names_say_so_and_do_not_found)
 	sim_free(s);
 }
 
-/* c comes back with a disk of another cluster that was founded under the same names. */
+/* Node c restarts with a disk from another cluster that has the same node names. */
 TEST(two_clusters_with_the_same_names_refuse_each_other_and_raise_the_alarm)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -337,7 +339,7 @@ TEST(a_node_with_longer_promises_than_the_cluster_allows_is_not_let_in)
 	sim_free(s);
 }
 
-/* What peers send before there is a link, from an older link, or from nowhere, is dropped. */
+/* Invalid messages are dropped and raise the alarm only once per link. */
 TEST(garbage_raises_one_alarm_and_changes_nothing)
 {
 	struct sim *s = sim_serving(3, NULL);

@@ -1,4 +1,5 @@
-/* Members that come and go, in virtual time: orders, petitions, and changes of leader meanwhile. */
+/* Membership change tests in virtual time: operator commands, join requests, and leader changes
+ * during a plan. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +10,8 @@
 
 static const char *said;
 
-/* a, b and c have founded; the others know a only. */
+/* Create n nodes and bootstrap a cluster from a, b and c. The other nodes are not started and have
+ * a as their only seed. */
 static struct sim *founded(size_t n)
 {
 	const struct sim_options options = {.seed = 1, .founders = 3};
@@ -139,7 +141,7 @@ TEST(the_leader_is_removed_and_stops_and_its_old_disk_stops_again)
 	sim_free(s);
 }
 
-/* The plan is in the log: whoever leads next goes on. */
+/* The membership plan is stored in the log, so the next leader continues it. */
 TEST(a_replacement_goes_on_when_its_leader_dies_in_the_midst)
 {
 	for (int64_t ms = 1; ms < 400; ms += 7) {
@@ -158,7 +160,7 @@ TEST(a_replacement_goes_on_when_its_leader_dies_in_the_midst)
 		sim_start(s, (char[]){leader, '\0'});
 		sim_run_ms(s, 2000);
 		await_end(s);
-		/* The order may have died with its leader; then nothing has begun. */
+		/* If the command was lost with the leader, the plan never started; resubmit it. */
 		if (sim_state(s, old) != CLUSTER_STOPPED)
 			assert_int_equal(sim_order(s, PLAN_REPLACE, 'd', old, &said), ST_OK);
 		await_end(s);
@@ -215,8 +217,8 @@ static bool leader_serves(struct sim *s)
 	                          sim_state(s, leader) == CLUSTER_DEGRADED);
 }
 
-/* Orders and faults at random; sim_check() looks after every step, and in the end the leader
- * serves, and still does when all that was under way has had its time. */
+/* Run random membership commands and faults; sim_check() verifies the invariants after every step.
+ * After healing, a leader must be serving once pending changes have had time to finish. */
 static void random_story(uint64_t seed)
 {
 	static const enum plan_kind kinds[] = {PLAN_JOIN,    PLAN_STANDBY, PLAN_LEAVE,
@@ -251,7 +253,7 @@ static void random_story(uint64_t seed)
 	sim_heal(s);
 	for (char node = 'a'; node <= 'f'; node++) {
 		if (!sim_node(s, node)->running)
-			sim_start(s, (char[]){node, '\0'}); /* one that is no member stops again */
+			sim_start(s, (char[]){node, '\0'}); /* a removed member stops again */
 	}
 	for (int ms = 0; ms < 20000 && !leader_serves(s); ms += 100)
 		sim_run_ms(s, 100);

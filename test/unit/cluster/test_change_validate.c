@@ -1,4 +1,5 @@
-/* Orders, and each way to refuse one, with its arithmetic. */
+/* Tests for the validation of operator commands: each reason for rejection and the quorum
+ * calculation reported with it. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,7 +9,7 @@
 static struct one_room r;
 static struct order_verdict verdict;
 
-/* n voters, of whom this leader a and the next n_up are in sight. */
+/* Set up node a as the leader of n voters, with the first n_up peers reachable. */
 static void open_room(size_t n, size_t n_up, unsigned quorum_size)
 {
 	room_open(&r, n, quorum_size, true);
@@ -124,7 +125,8 @@ TEST(only_a_confirmed_leader_judges)
 	r.view.role = ROLE_FOLLOWER;
 	assert_int_equal(plan(PLAN_LEAVE, "erlmcp@b"), ST_NOT_LEADER);
 	r.view.role = ROLE_LEADER;
-	r.now_us += 3600000000; /* no lease, but a majority in sight when last looked */
+	/* the lease has expired, but a quorum was last seen reachable */
+	r.now_us += 3600000000;
 	assert_int_equal(plan(PLAN_LEAVE, "erlmcp@b"), ST_AGAIN);
 	room_close(&r);
 	open_room(3, 0, 3);

@@ -1,4 +1,4 @@
-/* Whose wall clock is wrong: everybody says the same name. */
+/* Tests for wall clock skew detection: all members must identify the same node. */
 #include <string.h>
 
 #include "sim_cluster.h"
@@ -7,7 +7,7 @@
 enum { HOUR_S = 3600, MINUTE_MS = 60000 };
 static const int64_t epoch_us = 1700000000000000;
 
-/* Nodes tell their wall clocks from now on: all right. */
+/* Start a cluster of n nodes that report synchronized wall clocks. */
 static struct sim *with_clocks(unsigned n)
 {
 	struct sim *s = sim_serving(n, NULL);
@@ -42,7 +42,7 @@ TEST(all_members_name_the_one_whose_clock_was_set_wrong)
 	assert_int_equal(times(sim_trace(s), "is 3600.0 s ahead of the others'"), 3);
 	assert_int_equal(times(sim_trace(s), "wall clock: that of "), 3);
 	step_clock(s, 'b', -HOUR_S);
-	/* It says for a while that it jumped; the others are content. */
+	/* The peers clear their alarms; b keeps reporting its clock jump for a while. */
 	assert_int_equal(times(sim_trace(s), "alarm cleared: wall clock"), 2);
 	sim_run_ms(s, MINUTE_MS);
 	assert_int_equal(times(sim_trace(s), "alarm cleared: wall clock"), 3);
@@ -51,7 +51,7 @@ TEST(all_members_name_the_one_whose_clock_was_set_wrong)
 	sim_free(s);
 }
 
-/* Two are left, and the one whose clock is right is not told to set it. */
+/* With only two nodes left, the one with the correct clock must not be blamed. */
 TEST(half_of_the_clocks_accuse_nobody)
 {
 	struct sim *s = with_clocks(3);

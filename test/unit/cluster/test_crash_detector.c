@@ -1,4 +1,5 @@
-/* What is evidence of a process's death, and what is none. This node, a, follows b; c is there. */
+/* Tests for which events prove that a peer process has exited. The node under test is a, its leader
+ * is b, and c is another follower. */
 #include "cluster/crash_detector.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@
 
 enum { LEADER_ID = 2, TERM = 5 };
 
-/* Ends of the link to b, as this node and as b see them. */
+/* Endpoints of the liveness connection to b, as seen by this node and by b. */
 static const struct link_ends here = {0x10001, 0x20002};
 static const struct wire_ends there = {0x20002, 0x10001};
 
@@ -40,13 +41,14 @@ static void say_heartbeat(struct one_room *r, char peer, uint64_t epoch)
 	room_say(r, peer, epoch, &heartbeat);
 }
 
-/* A link to b of epoch 2, over which it tells its ends and that it leads. */
+/* Set up the fixture with a link to b in epoch 2, on which b reports the given endpoints and sends
+ * a leader heartbeat. */
 static void open_link(struct one_room *r, const struct wire_ends *ends)
 {
 	room_open(r, 3, 3, false);
 	say_heartbeat(r, 'c', 1);
 	room_link(r, CLUSTER_LINK_UP, 'b', 2);
-	say_ends(r, ends); /* perhaps before we have seen the life line */
+	say_ends(r, ends); /* may arrive before the liveness connection is up */
 	room_link_life(r, 'b', 2, &here);
 	say_heartbeat(r, 'b', 2);
 	assert_null(room_action(r, CLUSTER_ORPHANED, 0));
@@ -101,7 +103,8 @@ TEST(an_orderly_end_of_a_direct_life_line_frees_the_followers_and_is_told_to_all
 	assert_non_null(lost);
 	assert_false(lost->up);
 	assert_string_equal(lost->peer, "erlmcp@b");
-	/* Until Raft has heard of it, also when a late message made it a follower again. */
+	/* The action repeats as long as Raft follows the dead leader, which a delayed message can
+	 * also cause. */
 	room_tick(&r);
 	assert_orphaned(&r);
 	r.view.leader_id = 0;
@@ -143,7 +146,7 @@ TEST(the_end_of_a_link_that_did_not_say_who_is_there_proves_nothing)
 	room_link(&r, CLUSTER_LINK_DOWN, 'b', 2);
 	room_link(&r, CLUSTER_LINK_UP, 'b', 3);
 	room_link_life(&r, 'b', 3, &here);
-	room_link(&r, CLUSTER_LINK_DEAD, 'b', 2); /* late news of the old one */
+	room_link(&r, CLUSTER_LINK_DEAD, 'b', 2); /* delayed event from the old link */
 	assert_null(room_action(&r, CLUSTER_ORPHANED, 0));
 	room_link(&r, CLUSTER_LINK_DEAD, 'b', 3);
 	assert_null(room_action(&r, CLUSTER_ORPHANED, 0));
@@ -157,7 +160,7 @@ TEST(the_word_of_another_member_counts_for_that_very_process)
 	open_link(&r, &there);
 	say_ended(&r, 'c', LEADER_ID, 9);
 	assert_null(room_action(&r, CLUSTER_ORPHANED, 0));
-	say_ended(&r, 'c', 1, 1); /* this node itself: it knows better */
+	say_ended(&r, 'c', 1, 1); /* a report about this node itself is ignored */
 	assert_null(room_action(&r, CLUSTER_ORPHANED, 0));
 	say_ended(&r, 'c', LEADER_ID, 1);
 	assert_orphaned(&r);
@@ -182,7 +185,7 @@ TEST(who_comes_back_is_another_one)
 	room_close(&r);
 }
 
-/* A liar between the nodes that both take for each other. */
+/* Simulates a transparent proxy that closes the connection while the peer is still running. */
 TEST(who_answers_after_its_death_ends_all_belief_in_evidence)
 {
 	struct one_room r;
@@ -191,7 +194,7 @@ TEST(who_answers_after_its_death_ends_all_belief_in_evidence)
 	room_link(&r, CLUSTER_LINK_DEAD, 'b', 2);
 	assert_orphaned(&r);
 	room_link(&r, CLUSTER_LINK_UP, 'b', 3);
-	say_heartbeat(&r, 'b', 3); /* it may have left before */
+	say_heartbeat(&r, 'b', 3); /* could have been sent before the exit */
 	assert_false(evidence_was_wrong(&r));
 	r.now_us += 1000;
 	say_heartbeat(&r, 'b', 3);

@@ -1,10 +1,12 @@
-/* Lost disks that leave no majority: everybody waits, and everybody says why. */
+/* Tests for disk losses that leave no quorum: every node waits and raises an alarm with the
+ * reason. */
 #include <string.h>
 
 #include "sim_cluster.h"
 #include "testing.h"
 
-/* What a node tells of `left` disks where two are needed. */
+/* Expected trace line for the alarm on node when `left` voters still have their disks and the
+ * quorum is 2. */
 #define RAISED(node, left, names)                                                               \
 	node ": alarm raised: majority of disks lost: at most " left                            \
 	     " voters still have their disks, 2 are needed; restore 1 of the data directories " \
@@ -22,7 +24,7 @@ TEST(two_disks_lost_while_founding_are_told_by_the_holder_and_by_the_empty)
 	struct sim *s = sim_new(3, NULL);
 
 	sim_start(s, "abc");
-	sim_run_ms(s, 3); /* a holds the record */
+	sim_run_ms(s, 3); /* a has stored the bootstrap record */
 	lose_disk(s, 'b');
 	lose_disk(s, 'c');
 	sim_run_ms(s, 300);
@@ -99,7 +101,8 @@ TEST(one_of_two_disks_lost_is_told)
 	sim_free(s);
 }
 
-/* c is only away: with it there would be a majority, so nothing is certain. */
+/* Node c is merely unreachable and may still have its disk, so the quorum is not known to be
+ * lost. */
 TEST(a_lost_disk_and_a_member_out_of_sight_are_no_alarm)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -116,7 +119,7 @@ TEST(a_lost_disk_and_a_member_out_of_sight_are_no_alarm)
 	sim_free(s);
 }
 
-/* Two of five are replaced in the ordinary way while the others serve. */
+/* Two of five members are replaced normally while the others keep serving. */
 TEST(a_minority_of_disks_lost_is_no_alarm)
 {
 	struct sim *s = sim_serving(5, NULL);

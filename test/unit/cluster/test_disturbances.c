@@ -1,7 +1,8 @@
-/* Short and odd disturbances: blips, flapping, healing that fails, processes that are stopped or
- * restarted, leadership handed over, addresses that change.
+/* Tests for transient faults: brief partitions, flapping, interrupted healing, paused or restarted
+ * processes, leadership transfers and address changes.
  *
- * With seed 1, b leads three and the invariants of sim_cluster.h hold after each step. */
+ * With seed 1, b leads the three-node cluster. The invariants in sim_cluster.h are checked after
+ * each step. */
 #include <string.h>
 
 #include "sim_cluster.h"
@@ -46,7 +47,7 @@ TEST(a_blip_that_costs_the_links_is_reconciled_at_once)
 
 	sim_drop_link(s, 'a', 'b');
 	sim_drop_link(s, 'b', 'c');
-	sim_run_ms(s, 60); /* redialled after 50 ms */
+	sim_run_ms(s, 60); /* links reconnect after 50 ms */
 	assert_trace(s, "");
 	sim_status(s, 'a', &a);
 	sim_status(s, 'b', &b);
@@ -176,7 +177,8 @@ static void slow_ways(struct sim *s)
 	}
 }
 
-/* SIGSTOP of ten lease lengths; the answers of that time wait in the sockets. */
+/* Pause the leader (SIGSTOP) for ten lease durations while stale replies queue up in its
+ * sockets. */
 TEST(a_leader_that_was_stopped_refuses_the_first_request_when_it_continues)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -230,7 +232,7 @@ TEST(a_follower_that_was_stopped_does_not_believe_old_heartbeats_in_its_socket)
 	sim_trace_clear(s);
 	sim_pause(s, 'c');
 	sim_run_ms(s, 900);
-	sim_split(s, "ab|c"); /* it continues alone: only old heartbeats are there */
+	sim_split(s, "ab|c"); /* c resumes isolated, with only stale heartbeats to read */
 	sim_resume(s, 'c');
 	assert_false(sim_may_serve(s, 'c'));
 	sim_run_ms(s, 200);
@@ -280,7 +282,8 @@ TEST(a_restart_in_the_minority_neither_serves_nor_votes)
 	sim_free(s);
 }
 
-/* b is stopped and its lease still runs, on a promise of a that a forgets by its restart. */
+/* Leader b is paused while its lease is still valid. The lease depends on a promise that a loses
+ * when it restarts. */
 TEST(a_restarted_voter_keeps_the_promises_that_it_forgot)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -358,8 +361,8 @@ TEST(a_leadership_transfer_that_a_cut_aborts_leaves_no_lease_in_that_term)
 	sim_free(s);
 }
 
-/* An interface vanishes and returns with another address: links break at once, and names are
- * resolved anew at each attempt. */
+/* Simulate an interface that comes back with a new address: links break immediately, and each
+ * connection attempt resolves the name again. */
 TEST(a_changed_address_is_a_cut_with_new_links_afterwards)
 {
 	struct sim *s = sim_serving(3, NULL);

@@ -1,4 +1,4 @@
-/* Connections are told apart by their epochs: what comes late from an old one means nothing. */
+/* Tests for link epochs: delayed events from an earlier connection are ignored. */
 #include <string.h>
 
 #include "node_fixture.h"
@@ -53,7 +53,7 @@ TEST(the_end_of_an_old_link_does_not_end_the_new_one)
 	link(&r, CLUSTER_LINK_DOWN, 1);
 	r.now_us += 1000000;
 	room_tick(&r);
-	(void)room_sent(&r, 'b'); /* it is still spoken to */
+	(void)room_sent(&r, 'b'); /* asserts that heartbeats are still sent to b */
 	link(&r, CLUSTER_LINK_DOWN, 2);
 	r.now_us += 1000000;
 	room_tick(&r);

@@ -1,4 +1,5 @@
-/* Whom a node expects decides which cluster may have it: names and addresses are used again. */
+/* Tests that a node's expected members determine which cluster may admit it, since names and
+ * addresses can be reused. */
 #include <string.h>
 
 #include "cluster/wire.h"
@@ -12,8 +13,8 @@ static bool traced(struct sim *s, const char *text)
 	return strstr(sim_trace(s), text) != NULL;
 }
 
-/* a, b and c are a cluster. c dies for good, and its name is given to a node that is to found
- * another cluster with d and e. */
+/* Bootstrap a cluster of a, b and c, then kill and wipe c so that a new node can reuse its name.
+ * Nodes c, d and e are left stopped and configured to expect the members in `expected`. */
 static struct sim *reused_name(const char *others)
 {
 	const struct sim_options options = {.seed = 1, .founders = 3};
@@ -58,7 +59,7 @@ TEST(a_node_that_is_meant_for_another_cluster_is_not_admitted_under_a_dead_membe
 	sim_free(s);
 }
 
-/* What a leader of a release that admits everybody would say. */
+/* Inject the invitation that a leader would send if its release did not check expected members. */
 TEST(a_node_refuses_the_invitation_of_a_cluster_in_which_it_expects_nobody)
 {
 	struct sim *s = reused_name("cde");
@@ -87,7 +88,7 @@ TEST(a_node_refuses_the_invitation_of_a_cluster_in_which_it_expects_nobody)
 	sim_free(s);
 }
 
-/* d expects c, which is a member by name, and by nothing else. */
+/* Node d expects c, which shares only its name with a member of the cluster. */
 TEST(no_order_and_no_wish_to_join_admits_a_node_that_expects_nobody_here)
 {
 	struct sim *s = reused_name("cde");
@@ -96,7 +97,8 @@ TEST(no_order_and_no_wish_to_join_admits_a_node_that_expects_nobody_here)
 	sim_node(s, 'd')->config.join = JOIN_VOTER;
 	sim_start(s, "cd");
 	sim_run_ms(s, 500);
-	sim_inject(s, 'd', sim_leader(s), (const uint8_t *)"?", 1); /* so that they meet */
+	/* make the leader connect to d */
+	sim_inject(s, 'd', sim_leader(s), (const uint8_t *)"?", 1);
 	sim_run_ms(s, 2000);
 	assert_int_equal(sim_order(s, PLAN_JOIN, 'd', 0, &said), ST_REFUSED);
 	assert_non_null(strstr(said,
@@ -109,7 +111,7 @@ TEST(no_order_and_no_wish_to_join_admits_a_node_that_expects_nobody_here)
 	sim_free(s);
 }
 
-/* It knows b, which is a member still, and d and e, which are none any more or never were. */
+/* Node c expects b, which is still a member, and d and e, which are not. */
 TEST(one_expected_member_that_remains_is_enough_to_come_back_with_an_empty_disk)
 {
 	struct sim *s = reused_name("bcde");
@@ -120,7 +122,7 @@ TEST(one_expected_member_that_remains_is_enough_to_come_back_with_an_empty_disk)
 	sim_free(s);
 }
 
-/* The operator has corrected the list. */
+/* The operator corrects the node's list of expected members. */
 TEST(the_alarm_ends_when_the_node_expects_a_member)
 {
 	struct sim *s = reused_name("cde");
@@ -137,8 +139,8 @@ TEST(the_alarm_ends_when_the_node_expects_a_member)
 	sim_free(s);
 }
 
-/* d has just been let in: its leader has spoken to it, and its log does not say yet who is a
- * member. */
+/* Node d has just been admitted: the leader has contacted it, but its log contains no configuration
+ * yet. */
 TEST(who_does_not_know_the_members_yet_judges_nobody)
 {
 	const struct sim_options options = {.seed = 1, .founders = 3};
@@ -161,7 +163,7 @@ TEST(who_does_not_know_the_members_yet_judges_nobody)
 	sim_free(s);
 }
 
-/* The hosts of c and d exchange their addresses, and so their names; each keeps its disk. */
+/* The hosts of c and d swap addresses, and therefore node names, but keep their disks. */
 TEST(members_of_two_clusters_that_exchange_addresses_stay_what_they_are)
 {
 	const struct sim_options options = {.seed = 1, .quorum_size = 3};

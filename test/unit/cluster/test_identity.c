@@ -164,7 +164,7 @@ TEST(older_formats_are_refused)
 	buf_close(&b);
 }
 
-/* A correct checksum does not make sense of nonsense. */
+/* Inconsistent fields are rejected even if the checksum is valid. */
 TEST(impossible_values_are_corrupt)
 {
 	struct identity id = founder();
@@ -172,11 +172,11 @@ TEST(impossible_values_are_corrupt)
 	struct buf b;
 
 	buf_init(&b, IDENTITY_FILE_MAX);
-	id.state = IDENTITY_EMPTY; /* but of a cluster */
+	id.state = IDENTITY_EMPTY; /* contradicts the nonzero cluster ID */
 	identity_encode(&id, &b);
 	assert_int_equal(decode(&b, &back), ST_CORRUPT);
 	buf_reset(&b);
-	id.cluster_id = 0; /* but its log held entries */
+	id.cluster_id = 0; /* still invalid: the log is marked as having entries */
 	identity_encode(&id, &b);
 	assert_int_equal(decode(&b, &back), ST_CORRUPT);
 	buf_reset(&b);

@@ -1,10 +1,10 @@
-/* The arithmetic of the lease and of the follower's verdict. */
+/* Tests for the expiry of the leader's lease and of a follower's confirmation. */
 #include "cluster/lease.h"
 
 #include "node_fixture.h"
 #include "testing.h"
 
-/* 200 ms promised, less 1 % drift, less 10 ms guard. */
+/* The lease is the 200 ms promise minus 1% for clock drift and a 10 ms guard interval. */
 enum { PROMISE_US = 200000, LEASE_US = 200000 - 2000 - 10000 };
 
 static void promise(struct one_room *r, char peer, int64_t promise_us)
@@ -29,8 +29,8 @@ TEST(the_lease_runs_from_the_send_time_over_the_needed_th_best_promise)
 	room_open(&r, 5, 5, true);
 	assert_int_equal(lease_left(&r), 0);
 	promise(&r, 'b', PROMISE_US + 50000);
-	assert_int_equal(lease_left(&r), 0); /* two of five with ourselves */
-	r.now_us += 30000;                   /* c answers late what was sent at the start */
+	assert_int_equal(lease_left(&r), 0); /* only 2 of 5, including the leader */
+	r.now_us += 30000;                   /* c replies late to the first heartbeat */
 	{
 		struct wire_heartbeat heartbeat = room_heartbeat(&r, 'c');
 
@@ -108,7 +108,8 @@ TEST(a_released_lease_never_comes_back_in_its_term)
 	room_close(&r);
 }
 
-/* libraft may resume after a failed hand-over; its TimeoutNow may still be on the way. */
+/* libraft may remain leader after a failed transfer while its TimeoutNow message is still in
+ * flight. */
 TEST(a_hand_over_in_progress_releases_the_lease_for_good)
 {
 	struct one_room r;
@@ -152,7 +153,7 @@ TEST(an_echo_from_before_the_link_or_from_the_future_counts_nothing)
 	room_open(&r, 3, 3, true);
 	heartbeat = room_heartbeat(&r, 'b');
 	heartbeat.promise_us = PROMISE_US;
-	heartbeat.echo_us = ROOM_START_US - 1; /* said to an earlier process */
+	heartbeat.echo_us = ROOM_START_US - 1; /* a reply to an earlier process */
 	room_say(&r, 'b', 1, &heartbeat);
 	assert_int_equal(lease_left(&r), 0);
 	heartbeat.echo_us = ROOM_START_US + 1;
@@ -180,7 +181,7 @@ TEST(a_message_of_an_older_link_is_dropped)
 	room_close(&r);
 }
 
-/* The same boot counter, announced by another process: its disk went back in time. */
+/* The same boot counter with a different run ID means that the peer's disk was rolled back. */
 TEST(a_promise_of_a_rolled_back_member_counts_nothing)
 {
 	struct one_room r;
@@ -213,14 +214,14 @@ TEST(a_follower_is_confirmed_from_its_own_echoed_send_time)
 	struct one_room r;
 
 	room_open(&r, 3, 3, false);
-	r.now_us += 80000; /* the heartbeat sat in a buffer */
+	r.now_us += 80000; /* the heartbeat was delayed in a buffer */
 	verdict(&r, ROOM_START_US, 100000);
 	assert_int_equal(lease_confirmed_until_us(r.c, &r.view), ROOM_START_US + 99000);
 	assert_true(cluster_may_serve(r.c, &r.view, r.now_us));
 	r.now_us += 19000;
 	room_tick(&r);
 	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
-	verdict(&r, ROOM_START_US, 100000); /* nothing new */
+	verdict(&r, ROOM_START_US, 100000); /* a duplicate does not extend it */
 	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
 	room_close(&r);
 }
@@ -251,7 +252,7 @@ TEST(a_verdict_ends_with_the_leader_that_gave_it)
 	room_close(&r);
 }
 
-/* Its leader may be configured for less. */
+/* The leader may be configured with a smaller quorum size than the follower. */
 TEST(a_follower_with_a_stricter_quorum_also_needs_that_many_in_sight)
 {
 	struct wire_heartbeat heartbeat;
@@ -266,7 +267,7 @@ TEST(a_follower_with_a_stricter_quorum_also_needs_that_many_in_sight)
 	r.now_us += 200000;
 	verdict(&r, r.now_us, 200000);
 	assert_int_equal(cluster_state(r.c), CLUSTER_SERVING);
-	r.now_us += 60000; /* c has been silent for longer than the detection time */
+	r.now_us += 60000; /* c has exceeded the failure detection timeout */
 	verdict(&r, r.now_us, 200000);
 	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
 	assert_non_null(strstr(room_action(&r, CLUSTER_STATE, 0)->text, "ERLMCP_QUORUM_SIZE=5"));
@@ -292,12 +293,12 @@ TEST(a_first_confirmation_that_is_short_fences_nobody_who_starts)
 	heartbeat = room_heartbeat(&r, 'b');
 	heartbeat.commit = 500;
 	heartbeat.lease_left_us = 200000;
-	r.now_us += 190000; /* its disk took so long to open the log */
+	r.now_us += 190000; /* time taken to open the log */
 	room_say(&r, 'b', 1, &heartbeat);
 	r.now_us += 15000;
 	room_tick(&r);
 	assert_int_equal(cluster_state(r.c), CLUSTER_SYNCING);
-	r.now_us = ROOM_START_US + 800000; /* as long as it waits for a first one */
+	r.now_us = ROOM_START_US + 800000; /* timeout for the first confirmation */
 	room_tick(&r);
 	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
 	room_close(&r);

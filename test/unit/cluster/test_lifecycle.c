@@ -1,4 +1,4 @@
-/* Every edge of the life cycle, with the reason that the node gives for it. */
+/* Tests for every node state transition and the reason reported for it. */
 #include <string.h>
 
 #include "sim_cluster.h"
@@ -57,7 +57,7 @@ TEST(a_lone_node_founds_and_serves_by_itself)
 	assert_true(sim_node(s, 'a')->confirmed == 1);
 	sim_kill(s, 'a');
 	sim_start(s, "a");
-	sim_await(s, "a", CLUSTER_SERVING, 100); /* the only voter has promised nobody anything */
+	sim_await(s, "a", CLUSTER_SERVING, 100); /* a sole voter has no promises to wait out */
 	assert_trace(s, "[    2] a: killed\n"
 	                "[    3] a: forming -> syncing: back in cluster 71c18690ee42c90b; waiting "
 	                "for a majority to confirm a leader\n"
@@ -272,7 +272,8 @@ TEST(healing_aborts_the_countdown_and_the_next_one_starts_anew)
 	sim_free(s);
 }
 
-/* The first node up after a total outage must not stop itself for being early. */
+/* After a total outage, the first node to start must not shut down before the others have had time
+ * to start. */
 TEST(a_cold_start_of_one_of_three_waits_for_the_start_period_before_its_countdown)
 {
 	const struct sim_options options = {.force_shutdown = true, .seed = 1};

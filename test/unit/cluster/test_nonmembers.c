@@ -1,4 +1,4 @@
-/* Nodes that are no members: what is left of them when they have gone. */
+/* Tests that the state kept for a nonmember is cleaned up after it disconnects. */
 #include <string.h>
 
 #include "cluster/limits.h"
@@ -21,7 +21,7 @@ static void stranger(struct one_room *r, enum cluster_event_type type, struct bu
 	cluster_step(r->c, &ev, &r->actions);
 }
 
-/* It is empty, and takes no version of the state that this cluster has. */
+/* Deliver a hello from an empty nonmember that does not support the cluster's state version. */
 static void greet(struct one_room *r)
 {
 	const struct wire_head head = {

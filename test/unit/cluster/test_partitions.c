@@ -1,6 +1,7 @@
-/* What happens when the network breaks: one story each, as a trace in virtual time.
+/* Network partition tests. Each scenario is checked against a trace in virtual time.
  *
- * With seed 1, b leads three and the invariants of sim_cluster.h hold after each step. */
+ * With seed 1, b leads the three-node cluster. The invariants in sim_cluster.h are checked after
+ * each step. */
 #include <string.h>
 
 #include "sim_cluster.h"
@@ -187,7 +188,7 @@ TEST(five_split_two_one_two_serve_nowhere)
 	sim_free(s);
 }
 
-/* The leader at the bridge reaches everybody; the two ends miss only each other. */
+/* The leader reaches both followers, which cannot reach each other. */
 TEST(a_bridge_that_leads_keeps_all_three_serving)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -199,11 +200,12 @@ TEST(a_bridge_that_leads_keeps_all_three_serving)
 	                "[  527] c: serving -> degraded\n"
 	                "[  528] a: c lost\n"
 	                "[  528] a: serving -> degraded\n");
-	/* Everybody knows the whole graph, also the two who cannot tell each other. */
+	/* Every node knows the whole connectivity graph, including the two that are
+	 * disconnected. */
 	sim_status(s, 'a', &status);
 	assert_true(status.edges[1][2].known && status.edges[1][2].up);
 	assert_true(status.edges[0][2].known && !status.edges[0][2].up);
-	/* As old as the silence: it began with the last word, not when that was noticed. */
+	/* The edge's age counts from the last message, not from when the failure was detected. */
 	assert_in_range(status.edges[0][2].age_us, 900000, 930000);
 	assert_int_equal(status.edges[2][0].age_us / 1000, status.members[2].silent_us / 1000);
 	sim_free(s);
@@ -213,7 +215,7 @@ TEST(a_bridge_that_follows_keeps_the_leader_and_the_far_end_is_fenced)
 {
 	struct sim *s = sim_serving(3, NULL);
 
-	sim_cut(s, 'b', 'c'); /* b leads, a is the bridge */
+	sim_cut(s, 'b', 'c'); /* b is the leader; a still reaches both */
 	sim_run_ms(s, 900);
 	assert_trace(s, "[  423] c: serving -> fenced\n"
 	                "[  504] b: c lost\n"
@@ -230,12 +232,13 @@ TEST(a_bridge_that_follows_keeps_the_leader_and_the_far_end_is_fenced)
 	sim_free(s);
 }
 
-/* The pause of a hand-over lets the far end serve again. */
+/* A leadership transfer briefly interrupts service, but lets the disconnected follower serve
+ * again. */
 TEST(a_bridge_that_follows_takes_over_when_the_cut_lasts)
 {
 	struct sim *s = sim_serving(3, NULL);
 
-	sim_cut(s, 'b', 'c'); /* b leads, a is the bridge */
+	sim_cut(s, 'b', 'c'); /* b is the leader; a still reaches both */
 	sim_run_ms(s, 5000);
 	assert_int_equal(sim_leader(s), 'b');
 	sim_trace_clear(s);
@@ -258,7 +261,7 @@ TEST(a_bridge_that_follows_takes_over_when_the_cut_lasts)
 	sim_free(s);
 }
 
-/* Each is cut from somebody, none from fewer than the leader. */
+/* Every node loses at least one link, so none reaches more peers than the leader. */
 TEST(a_leader_that_nobody_outreaches_leads_on)
 {
 	struct sim *s = sim_serving(5, NULL);
@@ -273,7 +276,7 @@ TEST(a_leader_that_nobody_outreaches_leads_on)
 	sim_free(s);
 }
 
-/* A link that comes and goes is not worth a hand-over. */
+/* A flapping link does not justify a leadership transfer. */
 TEST(a_leader_that_is_cut_for_a_while_again_and_again_leads_on)
 {
 	struct sim *s = sim_serving(3, NULL);
@@ -362,8 +365,8 @@ TEST(a_one_way_cut_between_followers_only_degrades)
 	sim_free(s);
 }
 
-/* Five with one-way cuts: the leader is heard by all, but hears only one. Raft alone would wait
- * for its check of contact, and then for an election timeout; the leader knows better. */
+/* All four followers receive from the leader, but it receives from only one. Raft alone would wait
+ * for its quorum check and then an election timeout; transferring leadership is faster. */
 TEST(a_leader_that_few_answer_yields_to_one_who_reaches_a_majority)
 {
 	const struct sim_options options = {.detection_us = 75000, .seed = 1};

@@ -1,4 +1,5 @@
-/* What a plan does next, by the configuration alone; and its name there. */
+/* Tests for deriving a membership plan's next step from the Raft configuration, and for encoding a
+ * plan as a name in that configuration. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,7 +11,8 @@
 static struct one_room r;
 static struct plan_step step;
 
-/* Three voters a, b and c (1, 2, 3), all in sight; a leads. The fourth is d, with id 4. */
+/* Set up voters a, b and c (IDs 1, 2 and 3), with a as the leader and the first n_up peers
+ * reachable. */
 static void open_room(size_t n_up)
 {
 	room_open(&r, 3, 3, true);
@@ -84,7 +86,7 @@ TEST(who_leaves_is_removed_unless_too_few_would_be_up)
 	plan(PLAN_LEAVE, 3, 0);
 	expect(STEP_EXPEL, 3);
 	room_close(&r);
-	open_room(1); /* c is dead: that one may go, b may not */
+	open_room(1); /* c is dead, so c can be removed but b cannot */
 	plan(PLAN_LEAVE, 3, 0);
 	expect(STEP_EXPEL, 3);
 	plan(PLAN_LEAVE, 2, 0);
@@ -100,7 +102,7 @@ TEST(a_leader_that_is_to_go_hands_over_first)
 	expect(STEP_YIELD, 1);
 	plan(PLAN_DEMOTE, 1, 0);
 	expect(STEP_YIELD, 1);
-	/* As the next leader sees it. */
+	/* The same plan as seen by the next leader. */
 	r.view.leader_id = 2;
 	expect(STEP_DEMOTE, 1);
 	room_close(&r);
@@ -112,7 +114,7 @@ TEST(a_newcomer_learns_before_it_votes)
 	plan(PLAN_JOIN, 4, 0);
 	expect(STEP_WAIT, 0);
 	assert_string_equal(step.text, "waits for (gone), which is not in sight");
-	/* c is what the newcomer is made of. */
+	/* Drop c from the configuration to reuse it as the joining node. */
 	r.view.n_members = 2;
 	r.view.n_voters = 2;
 	plan(PLAN_JOIN, 3, 0);
@@ -155,7 +157,7 @@ TEST(a_replacement_ends_with_the_old_one_gone)
 TEST(a_takeover_gives_way_when_the_voter_is_back)
 {
 	open_room(2);
-	add(4, "erlmcp@d", true); /* away */
+	add(4, "erlmcp@d", true); /* unreachable */
 	r.view.members[2].voter = false;
 	r.view.n_voters = 3;
 	plan(PLAN_TAKEOVER, 3, 4);
@@ -166,7 +168,7 @@ TEST(a_takeover_gives_way_when_the_voter_is_back)
 	r.view.members[3].voter = false;
 	r.view.n_voters = 3;
 	expect(STEP_END, 0);
-	plan(PLAN_TAKEOVER, 4, 2); /* b is here, and d is not */
+	plan(PLAN_TAKEOVER, 4, 2); /* b is reachable and d is not */
 	expect(STEP_END, 0);
 	assert_string_equal(step.text, "erlmcp@b is back, nothing has changed");
 	room_close(&r);

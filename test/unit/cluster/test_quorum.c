@@ -5,9 +5,9 @@ TEST(the_quorum_size_can_only_make_stricter)
 {
 	assert_int_equal(quorum_needed(1, 1), 1);
 	assert_int_equal(quorum_needed(3, 3), 2);
-	assert_int_equal(quorum_needed(3, 5), 3); /* too small a setting changes nothing */
+	assert_int_equal(quorum_needed(3, 5), 3); /* a smaller setting has no effect */
 	assert_int_equal(quorum_needed(5, 3), 3);
-	assert_int_equal(quorum_needed(9, 3), 5); /* can never be met: loud elsewhere */
+	assert_int_equal(quorum_needed(9, 3), 5); /* unattainable; reported elsewhere */
 	assert_int_equal(quorum_needed(4, 4), 3);
 	assert_int_equal(quorum_needed(2, 2), 2);
 }

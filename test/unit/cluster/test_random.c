@@ -1,10 +1,10 @@
-/* Random faults, fixed invariants: cuts in any direction, delays, kills, pauses, hand-overs,
- * clocks that drift, in any order. sim_cluster.c checks after every step that no two
- * nodes hold a lease and that no round of an ended leadership is confirmed; in the end everything
- * is healed, and everybody must serve.
+/* Randomized fault tests: one-way and two-way partitions, delays, kills, pauses, leadership
+ * transfers and clock drift. After every step, sim_cluster.c checks that at most one node holds a
+ * lease and that no round of a deposed leader is confirmed. Finally all faults are healed, and
+ * every node must serve.
  *
- * A failure names its seed: SIM_SEED=n runs that one alone and shows its trace; SIM_RUNS=n runs
- * more of them. */
+ * A failure prints its seed. SIM_SEED=n runs only that seed and prints its trace; SIM_RUNS=n sets
+ * the number of runs. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,7 +53,7 @@ static void pause_or_resume(struct sim *s, char node)
 {
 	if (sim_node(s, node)->paused) {
 		sim_resume(s, node);
-		(void)sim_round(s, node); /* the request that waited comes first */
+		(void)sim_round(s, node); /* a queued request is handled first */
 	} else if (sim_node(s, node)->running)
 		sim_pause(s, node);
 }
@@ -174,7 +174,8 @@ TEST(no_schedule_of_faults_gives_two_leases_or_a_dead_end)
 	many_runs(1000, false);
 }
 
-/* Clocks that run 30 % wrong and stop with their node: leases may overlap, replies must not. */
+/* Clocks drift by up to 30% and stop while their node is paused. Leases may then overlap, but a
+ * deposed leader must still never confirm a round. */
 TEST(no_clock_whatsoever_makes_an_ended_leadership_confirm_a_round)
 {
 	many_runs(5000, true);

@@ -1,4 +1,5 @@
-/* Members that run and refuse each other: who is told to be wrong, and what it is told to be. */
+/* Tests for rejected handshakes between running members: which node is reported as misconfigured,
+ * and why. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,7 +10,7 @@
 static const int64_t ATTEMPT_US = 200000;
 static const int64_t SECOND_US = 1000000;
 
-static char alarm_text[ALARM_TEXT_MAX + 8]; /* the last one */
+static char alarm_text[ALARM_TEXT_MAX + 8]; /* most recent alarm */
 
 static void note_alarm(const struct one_room *r)
 {
@@ -20,7 +21,8 @@ static void note_alarm(const struct one_room *r)
 	(void)snprintf(alarm_text, sizeof alarm_text, "%s%s", a->up ? "" : "over: ", a->text);
 }
 
-/* These peers, whose links are gone, are tried for so long and refuse this node. */
+/* Simulate repeated connection attempts for duration_us, which each of the disconnected peers
+ * rejects with the given reason. */
 static void refuse(struct one_room *r, const char *peers, enum node_refusal why, int64_t for_us)
 {
 	const int64_t until_us = r->now_us + for_us;
@@ -65,12 +67,12 @@ TEST(one_among_many_has_the_wrong_cookie)
 
 	open_room(&r, 3, "c");
 	refuse(&r, "c", REFUSAL_COOKIE, SECOND_US / 2);
-	assert_string_equal(alarm_text, ""); /* it may be a moment of its start */
+	assert_string_equal(alarm_text, ""); /* may be transient during the peer's startup */
 	refuse(&r, "c", REFUSAL_COOKIE, SECOND_US);
 	assert_non_null(strstr(alarm_text, "wrong cookie: erlmcp@c runs, but has another one"));
 	cluster_status(r.c, &r.view, r.now_us, &s);
 	assert_int_equal(s.members[2].refusal, REFUSAL_COOKIE);
-	r.now_us += 4 * SECOND_US; /* it is not reached any more */
+	r.now_us += 4 * SECOND_US; /* no further attempt reaches the peer */
 	room_tick(&r);
 	note_alarm(&r);
 	assert_string_equal(alarm_text, "over: wrong cookie");

@@ -1,4 +1,4 @@
-/* Confirmation rounds: what confirms one, and what never does. */
+/* Tests for which replies complete a confirmation round and which are ignored. */
 #include "node_fixture.h"
 #include "testing.h"
 
@@ -10,7 +10,8 @@ static enum status open_round(struct one_room *r, uint64_t *round)
 	return cluster_open_round(r->c, &ev, round, &r->actions);
 }
 
-/* peer follows and has promised enough for a lease; it repeats this round. */
+/* Deliver a heartbeat from a follower that acknowledges the round and carries a promise long enough
+ * for a lease. */
 static void answer(struct one_room *r, char peer, uint64_t round)
 {
 	struct wire_heartbeat heartbeat = room_heartbeat(r, peer);
@@ -43,11 +44,11 @@ TEST(a_round_is_asked_at_once_and_confirmed_by_the_needed_th_answer)
 	}
 	answer(&r, 'b', 1);
 	assert_int_equal(confirmed(&r), 0);
-	answer(&r, 'b', 1); /* once more is not one more */
+	answer(&r, 'b', 1); /* a duplicate does not count */
 	assert_int_equal(confirmed(&r), 0);
 	answer(&r, 'e', 1);
 	assert_int_equal(confirmed(&r), 1);
-	answer(&r, 'c', 1); /* told once */
+	answer(&r, 'c', 1); /* the confirmation is reported only once */
 	assert_int_equal(confirmed(&r), 0);
 	room_close(&r);
 }
@@ -78,7 +79,7 @@ TEST(a_round_of_an_ended_leadership_is_never_confirmed)
 	room_open(&r, 3, 3, true);
 	answer(&r, 'b', 0);
 	assert_int_equal(open_round(&r, &round), ST_OK);
-	r.view.term = 7; /* lost, and won again */
+	r.view.term = 7; /* leadership was lost and regained */
 	heartbeat = room_heartbeat(&r, 'b');
 	heartbeat.term = 7;
 	heartbeat.promise_us = 200000;
@@ -87,7 +88,7 @@ TEST(a_round_of_an_ended_leadership_is_never_confirmed)
 	assert_int_equal(confirmed(&r), 0);
 	assert_int_equal(open_round(&r, &round), ST_OK);
 	assert_int_equal(round, 2);
-	answer(&r, 'b', 2); /* of term 5 */
+	answer(&r, 'b', 2); /* stale reply from term 5 */
 	assert_int_equal(confirmed(&r), 0);
 	heartbeat.round = 2;
 	room_say(&r, 'b', 1, &heartbeat);
@@ -148,8 +149,8 @@ TEST(a_follower_repeats_the_round_of_its_leader_only_in_that_term)
 	heartbeat.round = 9;
 	room_say(&r, 'b', 1, &heartbeat);
 	assert_int_equal(room_sent(&r, 'b').round, 9);
-	assert_false(room_sent(&r, 'b').ask); /* answers never ask */
-	r.view.term = 6;                      /* it voted since */
+	assert_false(room_sent(&r, 'b').ask); /* a reply never requests a reply */
+	r.view.term = 6;                      /* the node has since voted in a new term */
 	r.view.leader_id = 0;
 	room_say(&r, 'b', 1, &heartbeat);
 	assert_int_equal(room_sent(&r, 'b').round, 0);

@@ -11,7 +11,7 @@ static bool complains(struct sim *s)
 	return strstr(sim_trace(s), "slow disk: a majority had entries on disk") != NULL;
 }
 
-/* One write takes so long; then all is stored for a while. */
+/* Simulate one disk write that takes slow_ms, followed by pause_ms with no pending writes. */
 static void write_slowly(struct sim *s, char node, int64_t slow_ms, int64_t pause_ms)
 {
 	sim_node(s, node)->raft.unstored = 1;
@@ -54,7 +54,7 @@ TEST(one_slow_write_is_no_slow_disk)
 
 	for (unsigned i = 0; i < 5; i++) {
 		write_slowly(s, leader, 1000, 200);
-		write_slowly(s, leader, 110, 200); /* one that is stored at once */
+		write_slowly(s, leader, 110, 200); /* a write below the slow threshold */
 	}
 	assert_int_equal(sim_leader(s), leader);
 	assert_trace(s, "");

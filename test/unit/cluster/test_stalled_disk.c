@@ -1,4 +1,5 @@
-/* A member whose disk takes nothing: everybody knows, and knows what one more loss would mean. */
+/* Tests for a member that cannot write to its disk: every node reports it, along with the effect of
+ * one more failure. */
 #include <string.h>
 
 #include "cluster/explain.h"
@@ -11,7 +12,8 @@ static char a_follower(struct sim *s)
 	return sim_leader(s) == 'a' ? 'b' : 'a';
 }
 
-/* Each of n nodes says of this member whether it stores, and its verdict contains text. */
+/* Assert that all n nodes report the given storage state for member, and that their status reason
+ * contains text. */
 static void assert_known(struct sim *s, unsigned n, char member, bool storing, const char *text)
 {
 	for (unsigned i = 0; i < n; i++) {
@@ -69,7 +71,7 @@ TEST(who_lacks_entries_that_it_cannot_store_answers_no_reads)
 	sim_node(s, full)->raft.full = true;
 	sim_run_ms(s, NOT_STORING_US / 1000 + 1000);
 	sim_status(s, full, &status);
-	assert_false(status.left_behind); /* nothing was written since */
+	assert_false(status.left_behind); /* no entries have been appended since */
 	assert_true(sim_raft_append(&sim_node(s, sim_leader(s))->raft, 0));
 	sim_run_ms(s, 2000);
 	sim_status(s, full, &status);

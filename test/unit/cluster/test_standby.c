@@ -1,4 +1,4 @@
-/* Standbys that take over from voters who stay away, in virtual time. */
+/* Tests for promoting a standby when a voter stays unreachable, in virtual time. */
 #include <string.h>
 
 #include "sim_cluster.h"
@@ -6,7 +6,8 @@
 
 static const char *said;
 
-/* a, b and c vote; d is a standby. A voter may be away for two seconds. */
+/* Start voters a, b and c and standby d, which is promoted once a voter has been unreachable for
+ * after_us. */
 static struct sim *with_standby(unsigned quorum_size, int64_t after_us)
 {
 	const struct sim_options options = {
@@ -97,7 +98,7 @@ TEST(zero_turns_it_off)
 	sim_free(s);
 }
 
-/* Somebody hears it: it is cut off from the leader, not gone. */
+/* Other members still reach the voter, so it is only partitioned from the leader. */
 TEST(a_voter_whom_only_the_leader_cannot_hear_keeps_its_vote)
 {
 	struct sim *s = with_standby(3, 2000000);

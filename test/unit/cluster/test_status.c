@@ -1,4 +1,5 @@
-/* What an operator is shown, and the two alarms that come from comparing evidence. */
+/* Tests for the cluster status shown to operators, and for alarms raised when failure detectors
+ * disagree. */
 #include <string.h>
 
 #include "node_fixture.h"
@@ -56,7 +57,7 @@ TEST(a_minority_shows_its_arithmetic_and_its_countdown)
 	struct cluster_status status;
 
 	sim_split(s, "a|bc");
-	sim_run_ms(s, 1250); /* its countdown began 250 ms after the cut */
+	sim_run_ms(s, 1250); /* the countdown began 250 ms into the partition */
 	sim_status(s, 'a', &status);
 	assert_int_equal(status.side, SIDE_MINORITY);
 	assert_int_equal(status.reachable, 1);
@@ -64,8 +65,8 @@ TEST(a_minority_shows_its_arithmetic_and_its_countdown)
 	assert_true(status.lease_left_us <= 0);
 	assert_in_range(status.countdown_left_us, 8900000, 9100000);
 	assert_false(status.members[1].heard);
-	assert_false(status.edges[0][1].known); /* nobody who would know can tell */
-	/* The lease ends 250 ms after the cut, and the guard before that. */
+	assert_false(status.edges[0][1].known); /* only b could report this edge */
+	/* The lease ends 250 ms into the partition, minus the guard interval. */
 	assert_in_range(sim_doubt_us(s, 'a'), 900000, 1100000);
 	assert_int_equal(sim_doubt_us(s, 'b'), 0);
 	assert_int_equal(sim_doubt_us(s, 'c'), 0);
@@ -87,7 +88,7 @@ TEST(a_quorum_size_that_differs_from_the_members_is_shown)
 	sim_free(s);
 }
 
-/* The link is fine, but Raft on the other side follows nobody. */
+/* The link is healthy, but the peer's Raft instance has no leader. */
 TEST(detectors_that_disagree_for_longer_than_elections_raise_an_alarm)
 {
 	struct one_room r;
@@ -120,7 +121,8 @@ TEST(detectors_that_disagree_for_longer_than_elections_raise_an_alarm)
 	room_close(&r);
 }
 
-/* Again and again for longer than promises last: a leader pauses, an election splits. */
+/* The peer is repeatedly leaderless for longer than a promise lasts, as after a leader pause or a
+ * split vote. */
 TEST(detectors_that_agree_again_after_an_election_raise_none)
 {
 	struct one_room r;
@@ -132,14 +134,15 @@ TEST(detectors_that_agree_again_after_an_election_raise_none)
 		r.now_us += 25000;
 		heartbeat = room_heartbeat(&r, 'b');
 		heartbeat.leader_id =
-		    i % 26 == 25 ? heartbeat.leader_id : 0; /* nobody for 625 ms */
+		    i % 26 == 25 ? heartbeat.leader_id : 0; /* leaderless for 625 ms */
 		room_say(&r, 'b', 1, &heartbeat);
 		assert_null(room_action(&r, CLUSTER_ALARM, 0));
 	}
 	room_close(&r);
 }
 
-/* For all that is known c's words took 300 ms; what it relays of b may be of now or of then. */
+/* The heartbeat from c may have taken up to 300 ms, so the connectivity it relays for b may be
+ * older than b's own report. */
 TEST(what_comes_from_far_away_does_not_hide_what_a_member_just_said_itself)
 {
 	struct cluster_status status;
@@ -163,7 +166,7 @@ TEST(what_comes_from_far_away_does_not_hide_what_a_member_just_said_itself)
 	assert_int_equal(status.reachable, 2);
 	assert_true(status.members[1].hears_us);
 
-	/* Known to be newer, it counts. */
+	/* A relayed report that is provably newer is accepted. */
 	r.now_us += 10000;
 	far.echo_us = r.now_us;
 	far.sent_us++;

@@ -1,4 +1,5 @@
-/* What would become of a cluster if it were cut: the words of a cut, and what the modules say. */
+/* Tests for what-if analysis: parsing failure scenarios and predicting the resulting cluster
+ * state. */
 #include "cluster/whatif.h"
 
 #include <stdio.h>
@@ -42,7 +43,8 @@ static void ask(const struct whatif_question *q, const char *text, struct whatif
 		fail_msg("%s: %s", text, why);
 }
 
-/* One letter a member: L leads, s serves with all, d without some, f fenced, - dead. */
+/* Assert the predicted states, one character per member: L leader, s serving, d degraded, f fenced,
+ * - dead. */
 static void assert_states(const struct whatif_answer *a, const char *expected)
 {
 	char got[MEMBERS_MAX + 1] = "";
@@ -157,7 +159,7 @@ TEST(a_death_is_survived_and_the_second_one_is_not)
 	assert_states(&a, "-f-");
 }
 
-/* c does not hear a: without both ways there is no sight, and the leader reaches b only. */
+/* The prediction includes failures that already exist. */
 TEST(who_is_away_now_counts_as_lost_already)
 {
 	struct whatif_question q = question(3, 3);
@@ -167,12 +169,12 @@ TEST(who_is_away_now_counts_as_lost_already)
 	ask(&q, "-host-b", &a);
 	assert_int_equal(a.leader, -1);
 	assert_states(&a, "f--");
-	/* Cut off, and alive elsewhere. */
+	/* Node c is running but already partitioned. */
 	q = question(3, 3);
 	q.now.blocked[2][0] = q.now.blocked[2][1] = true;
 	ask(&q, "-host-b", &a);
 	assert_states(&a, "f-f");
-	assert_int_equal(a.nodes[2].fenced_us, -1); /* it was before */
+	assert_int_equal(a.nodes[2].fenced_us, -1); /* already fenced */
 	assert_true(a.nodes[0].fenced_us > 0);
 }
 
@@ -187,7 +189,7 @@ TEST(who_stores_nothing_now_counts_for_no_write)
 	ask(&q, "-host-b", &a);
 	assert_states(&a, "L-d");
 	assert_true(!a.writes && a.storing == 1);
-	/* A new leader has to store an entry first; and who is behind cannot win. */
+	/* A new leader must first store an entry, and a lagging member cannot win the election. */
 	ask(&q, "-host-a", &a);
 	assert_int_equal(a.leader, -1);
 	assert_true(a.waits_for_disks);

@@ -138,7 +138,7 @@ TEST(a_head_must_not_contradict_itself)
 	struct buf b;
 
 	buf_init(&b, CLUSTER_MESSAGE_MAX);
-	head.identity = IDENTITY_EMPTY; /* but of a cluster */
+	head.identity = IDENTITY_EMPTY; /* contradicts the nonzero cluster ID */
 	wire_put_head(&b, &head);
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_head(&c, &head), ST_MALFORMED);
@@ -181,7 +181,7 @@ TEST(records_of_the_longest_names_fit_a_message)
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_hello(&c, &hello_back), ST_OK);
 	assert_memory_equal(&hello, &hello_back, sizeof hello);
-	/* An early release says nothing of versions; a later one may say more. */
+	/* Older releases omit the version fields; newer ones may append more fields. */
 	c = cursor_of(b.base, b.len - 9);
 	assert_int_equal(wire_get_hello(&c, &hello_back), ST_OK);
 	assert_true(hello_back.takes == 0 && hello_back.state == 0);
@@ -221,7 +221,6 @@ TEST(join_and_outdated_survive_the_way_and_zeros_do_not)
 	buf_close(&b);
 }
 
-/* What is accepted has a form of its own: writing it again gives the same bytes. */
 TEST(roster_removed_and_petition_survive_the_way_and_nonsense_does_not)
 {
 	const struct wire_removed removed = {.raft_id = 7, .commit = 99};
@@ -276,7 +275,7 @@ TEST(the_ends_of_links_and_processes_survive_the_way_and_nonsense_does_not)
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_ends(&c, &ends_back), ST_OK);
 	assert_true(ends_back.own == ends.own && ends_back.other == ends.other);
-	b.base[0] = 1; /* beyond an address and a port */
+	b.base[0] = 1; /* too large for an address and a port */
 	c = cursor_of(b.base, b.len);
 	assert_int_equal(wire_get_ends(&c, &ends_back), ST_MALFORMED);
 	memset(b.base, 0, 8);

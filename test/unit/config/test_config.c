@@ -31,7 +31,7 @@ static bool fake_is_local(void *arg, const char *address)
 
 static const struct config_host machine = {NULL, fake_hostname, fake_resolve, fake_is_local};
 
-/* One load: files written to a directory of its own, and everything the keys may come from. */
+/* Inputs and results of one config_load() call. The files are written to a temporary directory. */
 struct scene {
 	char dir[64];
 	const char *vm_args;
@@ -39,7 +39,7 @@ struct scene {
 	char *environment[12];
 	char *options[8];
 	struct config c;
-	char text[16384]; /* diagnostics, one a line */
+	char text[16384]; /* diagnostics, one per line */
 };
 
 static void write_file(const char *path, const char *text)
@@ -341,7 +341,7 @@ TEST(unknown_words_come_with_the_nearest_known_one)
 	done(&s);
 }
 
-/* RB-010's tuning, as printed there. */
+/* The tuning example from runbook RB-010, verbatim. */
 TEST(the_runbooks_vm_args_is_accepted_and_its_traps_explained)
 {
 	struct scene s = {
@@ -454,8 +454,8 @@ TEST(a_bad_cookie_is_refused_without_being_shown)
 	done(&option);
 }
 
-/* As `export ERLANG_COOKIE="$(printf ...)"` or an editor leaves it; the other nodes do not have it.
- */
+/* A shell script or an editor can leave trailing whitespace, which makes the cookie differ from
+ * that of the other nodes. */
 TEST(a_cookie_that_ends_with_a_blank_is_warned_about_with_its_origin_and_not_shown)
 {
 	struct scene line_end = {.environment = {word("ERLANG_COOKIE=secretsecret\n")}};

@@ -34,7 +34,7 @@ TEST(an_event_in_json_carries_the_node)
 	            "\"node\":\"erlmcp@a\",\"text\":\"a \\\"b\\\" ✅\"}\n");
 }
 
-/* U+009B is ESC [ to a terminal, U+2028 begins a line. */
+/* Terminals interpret U+009B as ESC [, and U+2028 is a line separator. */
 TEST(control_characters_of_unicode_reach_no_terminal)
 {
 	assert_line(false,
@@ -129,7 +129,8 @@ TEST(a_directory_that_cannot_be_made_is_named)
 	assert_non_null(strstr(why, "/proc/none/log"));
 }
 
-/* The pipe is full: lines are dropped, counted, and the count is told when there is room. */
+/* While the pipe is full, lines are dropped and counted. The count is logged once the pipe
+ * drains. */
 TEST(a_reader_that_does_not_read_does_not_stop_the_node)
 {
 	const struct log_config config = {.level = LOG_INFO};
@@ -161,8 +162,9 @@ TEST(a_reader_that_does_not_read_does_not_stop_the_node)
 	assert_non_null(strstr(sink, "there is room again\n"));
 }
 
-/* A terminal has room for some bytes of a line, and makes whoever writes more wait for its reader.
- * What others hold of it is not changed. */
+/* A terminal may accept only part of a line and then block the writer. The logger must avoid
+ * blocking without setting O_NONBLOCK on the file description that it shares with other
+ * processes. */
 TEST(a_terminal_that_nobody_reads_does_not_stop_the_node)
 {
 	const struct log_config config = {.level = LOG_INFO};

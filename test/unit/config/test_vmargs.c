@@ -8,7 +8,8 @@
 
 static char printed[4096];
 
-/* Split and print one flag a line, its values in brackets; or line:column of the fault. */
+/* Parse text and format one flag per line with its values in brackets, or "line:column message" on
+ * error. Returns a static buffer. */
 static const char *split(const char *text)
 {
 	struct vmargs_fault fault;
@@ -32,7 +33,7 @@ static const char *split(const char *text)
 	return printed;
 }
 
-/* The same text given to `erl -args_file` of OTP 25 has the same flags and values. */
+/* The expected flags and values match those of `erl -args_file` in OTP 25. */
 TEST(words_are_split_as_erlexec_splits_them)
 {
 	assert_string_equal(split("-a x#y \"q # r\"\n-b one two"), "-a[x]\n-b[one][two]");

@@ -11,7 +11,7 @@
 #include "disk_node.h"
 #include "testing.h"
 
-/* A kernel that takes its time: it destroys as many contexts as it has leave to. */
+/* Fake kernel in which destroying an AIO context blocks until the test grants a permit. */
 static struct {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
@@ -120,7 +120,7 @@ TEST(nothing_is_put_off_without_the_thread)
 	assert_false(contexts_doom(&c, 8));
 }
 
-/* The kernel gives an address away again as soon as it has begun to destroy. */
+/* The kernel may reuse a context ID as soon as it starts destroying the context. */
 TEST(an_id_that_is_used_again_is_a_new_context)
 {
 	struct contexts c;
@@ -243,7 +243,7 @@ TEST(all_six_arguments_reach_the_kernel)
 	disk_dir_remove(dir);
 }
 
-/* One write of a file by a context of our own. */
+/* Submit one 512-byte write to fd on ctx. Returns the result of io_submit(). */
 static int submit_write(aio_context_t ctx, int fd)
 {
 	static char bytes[512];
@@ -311,7 +311,7 @@ TEST(what_the_kernel_refuses_is_not_in_flight)
 	assert_int_equal(contexts_own()->destroyed, before + 1);
 }
 
-/* That libraft's own calls arrive here is up to the linker. */
+/* Verify that the linker routes libraft's system calls through the syscall() override. */
 TEST(the_contexts_of_libraft_are_put_off)
 {
 	const uint64_t before = contexts_own()->destroyed;

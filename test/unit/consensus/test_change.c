@@ -287,7 +287,8 @@ TEST(a_hand_over_that_is_cut_off_ends_in_a_new_term)
 	    consensus_transfer(rc.nodes[leader].consensus, rc.nodes[target].id, rc_change_cb, &rc),
 	    ST_OK);
 	rc_run_ms(&rc, 5);
-	/* The others know of the release: what they promised no longer holds. */
+	/* The leader has announced the release of its lease, which voids the followers'
+	 * promises. */
 	view = rc_view(&rc, (leader + 2) % 3);
 	assert_true(view.promise_us == 0);
 	assert_int_equal(wait_change(1000), ST_TIMEOUT);
@@ -305,7 +306,7 @@ TEST(without_a_word_of_the_leader_nobody_may_disrupt)
 	unsigned leader;
 	unsigned seed;
 
-	/* The announcement is lost on its way to the third node, TimeoutNow is not. */
+	/* The third node misses the lease release, but the target receives TimeoutNow. */
 	for (seed = 0; seed < 20; seed++) {
 		unsigned target;
 		unsigned third;

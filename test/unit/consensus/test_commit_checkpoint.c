@@ -1,4 +1,4 @@
-/* What is known to be committed, from one start to the next. */
+/* Tests for the commit checkpoint, which preserves a known committed index across restarts. */
 #include <string.h>
 
 #include "consensus/commit_checkpoint_format.h"
@@ -63,7 +63,9 @@ TEST(without_a_mark_it_waits_for_a_leaders_word)
 	rc_close(&rc);
 }
 
-/* An old copy of the log beside it, or a log that was cut off. */
+/* Add delta to the fields of a follower's commit checkpoint, and assert that the follower ignores
+ * it on restart and still catches up. Such a mismatch occurs if the log was truncated or restored
+ * from an old copy. */
 static void starts_with(uint64_t seed, struct commit_mark more)
 {
 	struct raft_cluster rc;
@@ -90,7 +92,7 @@ TEST(a_mark_that_the_log_does_not_have_says_nothing)
 	starts_with(4, (struct commit_mark){.term = 1});
 }
 
-/* What an earlier member left in the directory, of a cluster that is no more. */
+/* A member of a previous cluster may have left its checkpoint in the directory. */
 TEST(a_mark_of_another_member_says_nothing)
 {
 	starts_with(8, (struct commit_mark){.member = 1});
@@ -105,14 +107,16 @@ TEST(nodes_that_all_start_again_elect_a_leader_at_once)
 	for (i = 0; i < 3; i++)
 		rc_stop(&rc, i);
 	rc_start_all(&rc);
-	/* With a leader in sight they would refuse each other until a timeout has passed. */
+	/* If the nodes believed they had a leader, they would deny votes until an election
+	 * timeout. */
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, rc.config.election_ms));
 	for (i = 0; i < 3; i++)
 		assert_true(rc_run_until(&rc, rc_in_sync, i, WAIT_MS));
 	rc_close(&rc);
 }
 
-/* Whoever starts it closes it; libraft is in the middle of nothing then. */
+/* An apply failure during startup is returned to the caller instead of being reported as fatal. The
+ * caller can close the node, since libraft has no operation in progress. */
 TEST(what_is_applied_while_it_starts_can_end_the_start_and_tells_nobody_else)
 {
 	struct raft_cluster rc;
@@ -121,7 +125,7 @@ TEST(what_is_applied_while_it_starts_can_end_the_start_and_tells_nobody_else)
 	unsigned at;
 
 	begin(&rc, 3, 9);
-	/* A made-up release, of which one member knows nothing. */
+	/* Upgrade to a fictitious state version that one member will not support. */
 	for (at = 0; at < 3; at++)
 		store_take_up_to(rc.nodes[at].store, 2);
 	tag = rc_upgrade(&rc, (unsigned)rc_leader(&rc), 2, &st);
@@ -136,7 +140,7 @@ TEST(what_is_applied_while_it_starts_can_end_the_start_and_tells_nobody_else)
 	assert_false(rc.nodes[at].fatal);
 	rc_stop(&rc, at);
 
-	/* Nothing was changed: with the release of the others it goes on. */
+	/* The failed start changed nothing: the node recovers once it supports the version. */
 	rc.nodes[at].takes = 2;
 	rc_start(&rc, at);
 	assert_true(rc_run_until(&rc, rc_in_sync, at, WAIT_MS));

@@ -1,4 +1,5 @@
-/* Followers and standbys learn the commit index without waiting for a heartbeat. Virtual time. */
+/* Tests, in virtual time, that followers and standbys learn the commit index without waiting for a
+ * heartbeat. */
 #include "raft_cluster.h"
 #include "testing.h"
 

@@ -63,11 +63,11 @@ TEST(three_nodes_elect_a_leader_that_settles_its_term)
 	rc_close(&rc);
 }
 
-/* Bytes of messages with entries that a member was sent. */
+/* Traffic sent to member `to`. `bytes` counts only messages that carry entries. */
 static struct {
 	unsigned to;
 	size_t bytes;
-	unsigned empty; /* messages without */
+	unsigned empty; /* number of messages without entries */
 } heard;
 
 static void listen(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
@@ -117,7 +117,7 @@ TEST(entries_on_a_slow_line_are_sent_once_and_heartbeats_overtake_them)
 	heard.bytes = 0;
 	heard.empty = 0;
 	rc.spy = listen;
-	rc.byte_us = 100; /* three to four seconds for all */
+	rc.byte_us = 100; /* sending the whole backlog takes 3 to 4 seconds */
 	assert_true(rc_run_until(&rc, has_all, slow, 12000));
 	assert_in_range(heard.bytes, all / 3, 2 * all);
 	assert_true(heard.empty > 60);
@@ -188,7 +188,8 @@ TEST(a_single_voter_serves_at_once_even_when_muted)
 	rc_close(&rc);
 }
 
-/* Cuts the leader off at a random moment; milliseconds until another one can serve. */
+/* Isolate the leader of an n-node cluster at a random time. Returns the milliseconds until a new
+ * leader can serve requests. */
 static int64_t take_over_ms(unsigned n, uint64_t seed)
 {
 	int64_t start_us;
@@ -250,7 +251,8 @@ TEST(a_longer_log_with_an_older_term_still_wins)
 	rc_stop(&rc, 1);
 	rc_stop(&rc, 2);
 	rc_isolate(&rc, leader, false);
-	/* The other one stood for elections that nobody else remembers. */
+	/* Give the follower a higher term, as if it had started elections that no other node
+	 * saw. */
 	rc.nodes[other].disk.image.term += 7;
 	rc.nodes[other].disk.image.vote = rc.nodes[other].id;
 	rc_start(&rc, leader);
@@ -393,7 +395,8 @@ TEST(while_an_entry_is_on_its_way_commands_gather_but_not_for_long)
 	for (i = 0; i < 10; i++) {
 		assert_true(rc_create(&rc, leader, i, &st) != 0);
 		consensus_flush_gathered(c);
-		/* The first one left at once; the others wait, each no longer than the next. */
+		/* The first command is flushed immediately. The others are batched for at most
+		 * GATHER_MAX_US. */
 		assert_true(i == 0 || (consensus_deadline_us(c) > rc.now_us &&
 		                       consensus_deadline_us(c) <= rc.now_us + GATHER_MAX_US));
 	}
@@ -405,14 +408,15 @@ TEST(while_an_entry_is_on_its_way_commands_gather_but_not_for_long)
 	for (tag = first; tag < first + 10; tag++)
 		assert_true(rc.outcomes[tag % RC_TAGS].told &&
 		            rc.outcomes[tag % RC_TAGS].st == ST_OK);
-	/* The nine that waited share an entry. */
+	/* The nine batched commands share one log entry. */
 	assert_true(rc.outcomes[(first + 1) % RC_TAGS].index > rc.outcomes[first % RC_TAGS].index);
 	assert_true(rc.outcomes[(first + 9) % RC_TAGS].index ==
 	            rc.outcomes[(first + 1) % RC_TAGS].index);
 	rc_close(&rc);
 }
 
-/* n commands, as a turn of the loop brings them: those that may leave do. Returns the first tag. */
+/* Propose n commands as one loop iteration would, and flush the batch if it is due. Returns the tag
+ * of the first command. */
 static uint64_t turn_with(unsigned leader, unsigned n)
 {
 	uint64_t first = rc.next_tag;
@@ -449,7 +453,7 @@ static unsigned start_three(uint64_t seed)
 	rc_start_all(&rc);
 	leader = elect();
 	run_until_told(turn_with(leader, 1));
-	/* A commit takes less than GATHER_MAX_US. */
+	/* Keep the commit latency below GATHER_MAX_US. */
 	rc.latency_us = 50;
 	return leader;
 }
@@ -493,7 +497,8 @@ TEST(who_does_not_come_back_is_waited_for_no_longer_than_a_commit_took)
 	rc_close(&rc);
 }
 
-/* As many come while an entry is committed as it has, whatever it waited for. */
+/* Open-loop load: commands arrive at a fixed rate per commit, so delaying a flush never makes the
+ * batch larger. */
 TEST(commands_that_wait_for_no_answer_are_soon_not_waited_for)
 {
 	unsigned leader = start_three(39);

@@ -1,5 +1,5 @@
-/* Damaged files under the real storage backend: what was acknowledged is there, or the node refuses
- * to start and names the file. */
+/* Tests for file corruption with the real storage backend. Either all acknowledged data is
+ * recovered, or the node refuses to start and names the corrupt file. */
 #include <assert.h>
 #include <glob.h>
 #include <stdio.h>
@@ -26,19 +26,20 @@ static void count(struct disk_node *node, uint64_t tag, enum status st)
 	done_ok += st == ST_OK;
 }
 
-/* A node that was killed when it had acknowledged everything: its files, its directory. */
+/* The data directory of a node that crashed after acknowledging all of its writes, with an
+ * in-memory copy of its files. */
 struct victim {
 	char top[DISK_DIR_MAX];
 	char dir[DISK_DIR_MAX + 8];
 	struct image image;
-	struct loaded_log whole;    /* what it loads when nothing is damaged */
-	size_t batch[BATCHES_MAX];  /* where the batches of the open segment start */
-	size_t n_batches;           /* ... and after them, where the last one ends */
+	struct loaded_log whole;    /* the log as loaded without corruption */
+	size_t batch[BATCHES_MAX];  /* start offset of each batch in the open segment */
+	size_t n_batches;           /* batch[n_batches] is the end of the last batch */
 	struct image_file *segment; /* the open segment */
-	size_t before;              /* entries in closed segments */
+	size_t before;              /* number of entries in closed segments */
 };
 
-/* A snapshot's data comes after its description. */
+/* Return true if dir holds a snapshot data file, which is written after the .meta file. */
 static bool has_snapshot(const char *dir)
 {
 	char pattern[DISK_DIR_MAX + 40];
@@ -51,7 +52,8 @@ static bool has_snapshot(const char *dir)
 	return any;
 }
 
-/* While the next segment is being allocated there may be no room in reserve. */
+/* Propose a new session. Retries on ST_NO_SPACE, which can occur while the next segment is being
+ * allocated. */
 static void create(struct disk_group *g, uint32_t number, unsigned *turns)
 {
 	enum status st;
@@ -62,7 +64,8 @@ static void create(struct disk_group *g, uint32_t number, unsigned *turns)
 	assert_int_equal(st, ST_OK);
 }
 
-/* One batch an entry: each was acknowledged before the next was proposed. */
+/* Write n entries, then copy the directory. Each entry is acknowledged before the next is proposed,
+ * so each has its own batch. */
 static void grow(struct victim *v, unsigned n, unsigned snapshot)
 {
 	struct disk_group g;
@@ -99,8 +102,8 @@ static void find_batches(struct victim *v)
 	size_t at;
 
 	crc_init(&crc);
-	/* The last entry may end with zeros. A batch ends where the scan of a file that is cut
-	 * there sees one more. */
+	/* The last entry may end in zeros, so look past f->used. A batch ends at the shortest file
+	 * length for which the scan finds one more batch. */
 	for (at = SEGMENT_WORD; at <= f->used + 64; at += SEGMENT_WORD) {
 		segment_scan(&crc, f->bytes, at, &scan);
 		if (scan.batches == v->n_batches && scan.good == at)
@@ -120,7 +123,7 @@ static void victim_init(struct victim *v, unsigned n, unsigned snapshot)
 	log_load(v->dir, SIZE_MAX, &v->whole);
 	assert_int_equal(v->whole.rv, 0);
 	if (snapshot < NO_SNAPSHOT)
-		return; /* taking one closes segments */
+		return; /* taking a snapshot closes the open segments */
 	v->segment = image_find(&v->image, "open-1", "");
 	find_batches(v);
 }
@@ -131,7 +134,7 @@ static void victim_close(struct victim *v)
 	disk_dir_remove(v->top);
 }
 
-/* Batches of the open segment that end before its byte `at` is damaged. */
+/* Return the number of batches in the open segment that end at or before offset `at`. */
 static size_t whole_before(const struct victim *v, size_t at)
 {
 	size_t i;
@@ -169,7 +172,8 @@ static void tear(struct victim *v, size_t at, enum tear how, struct prng *prng)
 	f->used = v->batch[v->n_batches];
 }
 
-/* How many entries are left depends on where the last write is torn, and on nothing else. */
+/* Tear the last writes at a range of offsets. The number of recovered entries must depend only on
+ * the offset. */
 static void sweep_tears(enum tear how)
 {
 	struct prng prng = {20};
@@ -197,7 +201,7 @@ static void sweep_tears(enum tear how)
 		v.segment->used = used;
 		if (log.rv != 0)
 			fail_msg("torn at %zu: %s", at, log.why);
-		/* The last bytes of a batch may have been zeros anyway. */
+		/* A torn batch can survive if its last bytes were zeros anyway. */
 		assert_true(log.n >= v.whole.n - lost && log.n <= v.whole.n);
 		assert_true(log.digest == digests[v.whole.n - log.n]);
 		assert_true(log.term == v.whole.term && log.vote == v.whole.vote);
@@ -247,7 +251,7 @@ TEST(a_flipped_byte_before_later_writes_is_refused_with_file_and_offset)
 		if (log.rv != RAFT_CORRUPT || strstr(log.why, named) == NULL)
 			fail_msg("byte %zu: %d, %s", at, log.rv, log.why);
 	}
-	/* Refusing changed nothing. */
+	/* The uncorrupted files still load after the rejections. */
 	image_put(&v.image, v.dir);
 	log_load(v.dir, SIZE_MAX, &log);
 	assert_true(log.rv == 0 && log.digest == v.whole.digest);
@@ -302,7 +306,7 @@ TEST(an_interrupted_truncation_is_undone)
 
 	memset(&closed, 0, sizeof closed);
 	victim_init(&v, ENTRIES, NO_SNAPSHOT);
-	/* Loading has closed the segment. The half-made copy may hold anything. */
+	/* Loading closed the segment. Add a partial copy of it, whose contents are arbitrary. */
 	image_take(&closed, v.dir);
 	half = &closed.files[closed.n++];
 	snprintf(half->name, sizeof half->name, "%016d-%016d", 2, 5);
@@ -382,7 +386,8 @@ TEST(a_crash_between_metadata_and_seal_takes_the_step_back)
 		load_damaged(&v, &log);
 		assert_int_equal(log.rv, 0);
 		assert_int_equal(log.term, v.whole.term + step - 1);
-		/* The step can be done again, and counts when it is sealed. */
+		/* The update can be repeated, and takes effect once its checksum file is
+		 * written. */
 		log_vote(v.dir, v.whole.term + step, 10);
 		log_load(v.dir, SIZE_MAX, &log);
 		assert_true(log.rv == 0 && log.term == v.whole.term + step && log.vote == 10);
@@ -405,7 +410,7 @@ TEST(interrupted_first_seals_are_made_again)
 	seals[0] = image_find(&v.image, "metadata1.seal", "");
 	seals[1] = image_find(&v.image, "metadata2.seal", "");
 	for (size = 0; size < SEAL_BYTES; size += 8) {
-		/* Which of the two is the filler follows from the metadata's version. */
+		/* The metadata version determines which checksum file is the placeholder. */
 		const size_t newest =
 		    disk_u64(seals[0]->bytes + 8) > disk_u64(seals[1]->bytes + 8) ? 0 : 1;
 		struct image_file keep = *seals[1 - newest];
@@ -458,7 +463,8 @@ TEST(a_lost_or_short_metadata_file_is_refused)
 	victim_close(&v);
 }
 
-/* Start a whole node on the image: the state machine takes the snapshot in. */
+/* Start a full node from the copied files, so that the state machine restores the snapshot. Returns
+ * the startup status and writes its description to ret_reason. */
 static enum status start_node(struct victim *v, char ret_why[300])
 {
 	struct disk_group g;
@@ -483,7 +489,8 @@ TEST(a_damaged_snapshot_is_refused_at_every_place)
 	size_t at;
 
 	victim_init(&v, 60, 25);
-	/* The newest. The description of another may be there already, but not its data. */
+	/* Find the newest snapshot data file. A later snapshot may have only its .meta file so
+	 * far. */
 	files[1] = NULL;
 	for (at = 0; at < v.image.n; at++) {
 		struct image_file *f = &v.image.files[at];

@@ -1,5 +1,5 @@
-/* libraft's memory in a process that has only so much. The linker puts our malloc() and free()
- * under everything in this program. */
+/* Tests for libraft's heap reserve when the process is out of memory. The linker wraps malloc() and
+ * free() for the whole program. */
 #include <malloc.h>
 #include <raft.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 
 enum { BLOCK = 1024 * 1024, BLOCKS = 64 };
 
-/* The linker's names for what is beneath and above. */
+/* Symbol names defined by the linker's --wrap option. */
 void *real_malloc(size_t size) __asm__("__real_malloc");
 void real_free(void *p) __asm__("__real_free");
 void *wrap_malloc(size_t size) __asm__("__wrap_malloc");
@@ -33,7 +33,8 @@ void wrap_free(void *p)
 	real_free(p);
 }
 
-/* How much libraft gets when the system has nothing left; all of it is given back. */
+/* Return how many blocks libraft can allocate once system memory is exhausted. All blocks are freed
+ * again. */
 static unsigned blocks_got(void)
 {
 	void *blocks[BLOCKS];

@@ -1,5 +1,5 @@
-/* A loss of power in the middle of a write, with real files: after each write the directory is
- * copied, and each copy is loaded again with the last write torn at every block. */
+/* Tests for power loss during a log write, using real files. The directory is copied after each
+ * write, and each copy is reloaded with its last write torn at every sector boundary. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,28 +15,29 @@
 #include "testing.h"
 
 enum {
-	SECTOR = 512, /* what a disk writes as a whole */
+	SECTOR = 512, /* unit of atomic disk writes */
 	ENTRY_BYTES = 504,
 	LARGE_BYTES = 600 * 1024,
-	WRITE_BYTES_MAX = 2 * 1024 * 1024, /* as log_writer.c has it */
+	WRITE_BYTES_MAX = 2 * 1024 * 1024, /* must match log_writer.c */
 	APPENDS_MAX = 32,
 	WRITES_MAX = APPENDS_MAX + 1,
 	TURNS_MAX = 100000,
 };
 
-/* As libraft uses its disk: it cuts the log before each append, mostly where it ends anyhow. */
+/* Drives the storage backend as libraft does: it truncates the log before each append, usually at
+ * its current end. */
 struct writer {
 	char dir[DISK_DIR_MAX];
 	uv_loop_t loop;
 	struct storage *storage;
 	struct raft_io *io;
-	raft_index last;  /* of the log */
-	raft_term term;   /* of what is appended */
-	size_t kept;      /* entries that are on the disk and were not cut off since */
-	size_t cut_to;    /* entries that the last real cut left; SIZE_MAX: none since */
-	unsigned pending; /* appends */
+	raft_index last;  /* last log index */
+	raft_term term;   /* term of appended entries */
+	size_t kept;      /* entries on disk that have not been truncated */
+	size_t cut_to;    /* log length after a pending truncation, or SIZE_MAX */
+	unsigned pending; /* appends in progress */
 	unsigned n;       /* appends so far */
-	size_t len;       /* of each entry */
+	size_t len;       /* size of each entry in bytes */
 	struct append {
 		struct raft_io_append request;
 		struct writer *w;
@@ -44,8 +45,8 @@ struct writer {
 		raft_index index;
 		uint8_t *bytes;
 	} appends[APPENDS_MAX];
-	struct image after[WRITES_MAX]; /* the directory after each write ... */
-	size_t before[WRITES_MAX];      /* ... and `kept` before it */
+	struct image after[WRITES_MAX]; /* directory contents after each write */
+	size_t before[WRITES_MAX];      /* value of `durable` before each write */
 	unsigned writes;
 };
 
@@ -96,7 +97,7 @@ static void closed(struct raft_io *io)
 	(void)io;
 }
 
-/* The images stay. */
+/* Close the storage and the loop. The directory copies remain valid until writer_free(). */
 static void writer_stop(struct writer *w)
 {
 	w->io->close(w->io, closed);
@@ -121,7 +122,7 @@ static void appended(struct raft_io_append *request, int status)
 
 	assert_int_equal(status, 0);
 	w->pending--;
-	/* What was cut off since it was asked for counts no more. */
+	/* An entry that was truncated after it was submitted does not count as durable. */
 	if (a->entry.term == w->term)
 		w->cut_to = SIZE_MAX;
 	w->kept = a->index < w->cut_to ? a->index : w->cut_to;
@@ -146,7 +147,8 @@ static void append_one(struct writer *w)
 	assert_int_equal(w->io->append(w->io, &a->request, &a->entry, 1, appended), 0);
 }
 
-/* A new leader has other entries from here on. */
+/* Truncate the log from `index` on and start a new term, as a new leader with conflicting entries
+ * would. */
 static void cut(struct writer *w, raft_index index)
 {
 	w->last = index - 1;
@@ -165,9 +167,10 @@ static void finish(struct writer *w)
 	assert_int_equal(w->pending, 0);
 }
 
-/* --- Tearing ------------------------------------------------------------------------- */
+/* --- Torn writes ----------------------------------------------------------------------------- */
 
-/* A file as it was before: prepared segments are full of zeros. */
+/* Look up a file in a directory copy. Returns NULL if it is absent; byte_at() then reads zeros, as
+ * in a preallocated segment. */
 static const struct image_file *find(const struct image *image, const char *name)
 {
 	for (size_t i = 0; i < image->n; i++) {
@@ -182,7 +185,8 @@ static uint8_t byte_at(const struct image_file *f, size_t at)
 	return f != NULL && at < f->used ? f->bytes[at] : 0;
 }
 
-/* The open segment that the last write changed, and the first of its blocks; NULL: none. */
+/* Return the open segment that differs between two directory copies, or NULL if none does. *ret
+ * receives the offset of the first changed sector. */
 static struct image_file *changed(struct image *after, const struct image *before, size_t *ret)
 {
 	for (size_t i = 0; i < after->n; i++) {
@@ -201,7 +205,7 @@ static struct image_file *changed(struct image *after, const struct image *befor
 	return NULL;
 }
 
-/* A disk writes the blocks of one write in any order. */
+/* Which sectors of a torn write are lost. A disk may persist them in any order. */
 enum tear { END_MISSING, START_MISSING, ONE_MISSING, TEARS };
 
 static bool is_missing(enum tear how, size_t at, size_t boundary)
@@ -216,7 +220,8 @@ static bool is_missing(enum tear how, size_t at, size_t boundary)
 	}
 }
 
-/* What was acknowledged before the write is there, whatever became of it. */
+/* Tear write number `nr` in every mode at every sector, and check that all previously acknowledged
+ * entries survive. Returns the number of cases checked. */
 static unsigned tear(struct writer *w, unsigned nr)
 {
 	static const struct image nothing;
@@ -269,7 +274,7 @@ static void tear_all(struct writer *w)
 	assert_true(torn > 0);
 }
 
-/* --- Stories ------------------------------------------------------------------------- */
+/* --- Tests ----------------------------------------------------------------------------------- */
 
 TEST(a_loss_of_power_while_appends_wait_leaves_a_healthy_log)
 {
@@ -294,12 +299,12 @@ TEST(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log)
 	writer_init(&w);
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
-	/* The first is being written, the others wait. */
+	/* The first append is in progress and the others are queued. */
 	cut(&w, 4);
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
 	finish(&w);
-	/* Nothing is under way. */
+	/* No append is in progress. */
 	cut(&w, 6);
 	for (unsigned i = 0; i < 5; i++)
 		append_one(&w);
@@ -309,7 +314,7 @@ TEST(a_loss_of_power_after_a_new_leader_cut_the_log_leaves_a_healthy_log)
 	writer_free(&w);
 }
 
-/* Bytes in all segments. */
+/* Return the total bytes used by all files in a directory copy. */
 static size_t used_by(const struct image *image)
 {
 	size_t sum = 0;
@@ -319,7 +324,8 @@ static size_t used_by(const struct image *image)
 	return sum;
 }
 
-/* As when a full disk has space again: much waits, and each turn of the loop stays short. */
+/* A large backlog, as after a full disk recovers, must be written in bounded pieces to keep loop
+ * iterations short. */
 TEST(however_much_waits_a_write_has_a_bound)
 {
 	size_t before = 0;

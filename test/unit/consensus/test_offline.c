@@ -30,7 +30,7 @@ static void elect(struct disk_group *g)
 	assert_true(disk_group_leader(g) >= 0);
 }
 
-/* A node alone writes SESSIONS sessions from `first` on and stops. */
+/* Start a single node, create SESSIONS sessions numbered from `first`, and stop it. */
 static void live(struct disk_group *g, uint32_t first)
 {
 	const char *why = "";
@@ -95,7 +95,7 @@ TEST(a_log_at_rest_is_read_to_its_last_entry_and_left_as_it_was)
 	assert_memory_equal(&log, &again, sizeof log);
 	assert_int_equal(store_digest(twin), store_digest(r.store));
 	store_free(twin);
-	live(&r.g, SESSIONS); /* it goes on as if nobody had looked */
+	live(&r.g, SESSIONS); /* the node still runs after the offline reads */
 	room_close(&r);
 }
 

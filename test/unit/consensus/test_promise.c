@@ -1,5 +1,5 @@
-/* What followers promised holds through cuts, restarts and changing timeouts: random runs,
- * each from one seed. */
+/* Tests that a follower's promise not to vote holds across partitions, restarts and timeout
+ * changes. Each randomized run is determined by its seed. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,11 +9,11 @@
 
 enum { RUNS = 16, ROUNDS = 300 };
 
-/* What one node promised, and what it was seen to have voted. Survives its restarts. */
+/* The latest promise and vote observed for one node. Kept across restarts of the node. */
 struct witness {
-	int64_t held_until_us; /* no vote before */
-	uint64_t term;         /* the promise's */
-	uint64_t vote_term;    /* of the vote below */
+	int64_t held_until_us; /* the node must not vote before this time */
+	uint64_t term;         /* term of the promise */
+	uint64_t vote_term;    /* term of `vote` */
 	uint64_t vote;
 	int64_t unmute_us;
 };
@@ -118,7 +118,8 @@ static void disturb(void)
 		break;
 	}
 	if (prng_range(&rc.prng, 0, 1) == 0 && !rc.nodes[to].up) {
-		/* A restarted voter has forgotten its promises: it is muted for the longest. */
+		/* A restarted voter has lost its promises, so mute it for the maximum election
+		 * timeout. */
 		rc.nodes[to].muted = true;
 		witnesses[to].unmute_us = rc.now_us + (int64_t)rc.config.election_max_ms * 1000;
 		rc_start(&rc, to);
@@ -217,7 +218,7 @@ TEST(a_muted_node_neither_stands_nor_votes)
 		assert_true(rc.nodes[i].disk.image.vote == 0);
 		assert_true(rc.nodes[i].disk.image.term == 1);
 	}
-	/* Two of three are enough, the third only follows. */
+	/* Two unmuted nodes form a quorum. The third follows without voting. */
 	rc.nodes[0].muted = false;
 	rc.nodes[1].muted = false;
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 3000));
@@ -281,7 +282,8 @@ static void tell_dead(unsigned at, uint64_t leader_id, uint64_t term)
 	consensus_leader_dead(rc.nodes[at].consensus, leader_id, term);
 }
 
-/* Far sooner than the promises that ran when it died would have ended. */
+/* When the leader is known to have exited, the election must finish long before the outstanding
+ * promises would expire. */
 TEST(followers_of_a_dead_process_elect_another_one_at_once)
 {
 	struct raft_view view;
@@ -298,15 +300,15 @@ TEST(followers_of_a_dead_process_elect_another_one_at_once)
 	for (unsigned i = 1; i < 3; i++) {
 		const unsigned at = (leader + i) % 3;
 
-		tell_dead(at, view.self_id + 1, view.term); /* whom it does not follow */
-		tell_dead(at, view.self_id, view.term - 1); /* a term that is over */
+		tell_dead(at, view.self_id + 1, view.term); /* wrong leader */
+		tell_dead(at, view.self_id, view.term - 1); /* stale term */
 		assert_true(rc_view(&rc, at).promise_us > 200000);
 		tell_dead(at, view.self_id, view.term);
 		assert_int_equal(rc_view(&rc, at).promise_us, 0);
 		assert_int_equal(rc_view(&rc, at).leader_id, 0);
 	}
 	assert_true(rc_run_until(&rc, rc_other_leads, leader, 100));
-	/* With the new leader everything is as before. */
+	/* The follower makes normal promises to the new leader. */
 	rc_run_ms(&rc, 50);
 	assert_true(rc_view(&rc, 3 - leader - (unsigned)rc_leader(&rc)).promise_us > 200000);
 	rc_close(&rc);

@@ -27,7 +27,8 @@ static int make(const char *dir, const char *name)
 	return fd;
 }
 
-/* True when every block of the file is a written one; *known is false when nobody can say. */
+/* Return true if the file has extents and none is marked unwritten. *known is set to false if the
+ * FIEMAP ioctl fails. */
 static bool is_written(int fd, bool *known)
 {
 	struct fiemap *map = calloc(1, sizeof *map + EXTENTS * sizeof map->fm_extents[0]);
@@ -91,7 +92,8 @@ TEST(a_refused_allocation_is_told_as_the_error)
 	disk_dir_remove(dir);
 }
 
-/* It would be left behind half made, and stop the node. */
+/* Without a spare file descriptor, the segment would be left half-created and stop the node, so the
+ * allocation must fail. */
 TEST(a_segment_without_a_descriptor_to_spare_is_one_that_failed)
 {
 	char dir[DISK_DIR_MAX];
@@ -112,7 +114,7 @@ TEST(a_segment_without_a_descriptor_to_spare_is_one_that_failed)
 	disk_dir_remove(dir);
 }
 
-/* That libraft's own call arrives here is up to the linker. */
+/* Checks that the linker routes libraft's own allocation call to segment_allocate(). */
 TEST(the_segments_that_libraft_makes_are_written_and_read_as_zeros)
 {
 	static const uint8_t zeros[4096];

@@ -1,4 +1,5 @@
-/* Snapshots of the state: taken while commands go on, fetched by members that fell behind. */
+/* Tests for taking snapshots while commands are applied, and for transferring them to lagging
+ * members. */
 #include <string.h>
 
 #include "consensus/limits.h"
@@ -8,9 +9,9 @@
 #include "store/store.h"
 #include "testing.h"
 
-static unsigned wants;        /* asked for, since the last look */
-static unsigned blocks;       /* sent */
-static unsigned manifests_to; /* install messages to the last node */
+static unsigned wants;        /* chunk requests since the last reset */
+static unsigned blocks;       /* chunk blocks sent */
+static unsigned manifests_to; /* InstallSnapshot messages sent to node 2 */
 
 static void spy(unsigned from, unsigned to, const uint8_t *bytes, size_t len)
 {
@@ -80,7 +81,7 @@ TEST(who_fell_behind_fetches_only_what_differs)
 	assert_true(rc_run_until(&rc, snapshotter_taken, late, 5000));
 	rc_isolate(&rc, late, true);
 	create(&rc, 601, 20);
-	create(&rc, 1, 500); /* there already: the log grows, the state does not */
+	create(&rc, 1, 500); /* duplicates grow the log but not the state */
 	wants = 0;
 	rc_isolate(&rc, late, false);
 	assert_true(rc_run_until(&rc, rc_in_sync, late, 20000));
@@ -171,7 +172,7 @@ TEST(a_snapshotter_waits_for_a_full_disk_and_service_goes_on)
 	begin(&rc, 3, 5);
 	leader = (unsigned)rc_leader(&rc);
 	rc.nodes[leader].disk.chunks.full = true;
-	rc.nodes[leader].disk.full = true; /* what disk_run() copies to the chunks */
+	rc.nodes[leader].disk.full = true; /* disk_run() copies this to chunks.full */
 	create(&rc, 1, 120);
 	rc_run_ms(&rc, 2000);
 	assert_false(snapshotter_taken(&rc, leader));
@@ -278,7 +279,7 @@ static bool snapshots_taken(struct raft_cluster *rc, unsigned n)
 	return consensus_snapshotter(rc->nodes[rc_leader(rc)].consensus)->nth >= n;
 }
 
-/* How long it takes at the pace of snapshots, in milliseconds. */
+/* Return the milliseconds needed to write a snapshot's new chunks at the throttled rate. */
 static int64_t paced_ms(const struct consensus_snapshotter *p)
 {
 	return (int64_t)(p->bytes_new + (uint64_t)p->chunks_new * SNAPSHOTTER_FILE_BYTES) /

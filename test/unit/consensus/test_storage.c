@@ -65,8 +65,9 @@ TEST(three_nodes_on_disks_elect_propose_and_apply)
 	disk_dir_remove(dir);
 }
 
-/* The child: prove that everything acknowledged so far is there, then write until killed.
- * One byte 'V' says that the proof worked; then four bytes for each acknowledged number. */
+/* Pipe from the child process to the test. The child verifies that all previously acknowledged
+ * sessions exist and sends 'V'. It then creates sessions until it is killed, sending the four-byte
+ * number of each acknowledged one. */
 static int acknowledge_fd;
 
 static void acknowledge(struct disk_node *node, uint64_t tag, enum status st)
@@ -103,7 +104,7 @@ static void child(const char *dir, const uint8_t *seen, uint32_t next, int fd)
 	if (write(fd, "V", 1) != 1)
 		_exit(4);
 	g.nodes[0].proposed = acknowledge;
-	/* Numbers that were sent but not acknowledged before may exist: step over them. */
+	/* Skip numbers that the previous child may have committed without acknowledging them. */
 	next += DEPTH + 1;
 	for (;;) {
 		while (sent - done_ok < DEPTH) {
@@ -117,7 +118,8 @@ static void child(const char *dir, const uint8_t *seen, uint32_t next, int fd)
 	}
 }
 
-/* Read from the child until it acknowledged n numbers, kill it, read the rest. */
+/* Kill the child after n acknowledgments and drain its pipe, marking each number in seen. Returns
+ * the highest number. */
 static uint32_t kill_after(pid_t pid, int fd, unsigned n, uint8_t *seen, size_t size)
 {
 	uint32_t highest = 0;
@@ -218,7 +220,8 @@ TEST(what_was_acknowledged_survives_kill_9)
 	disk_dir_remove(dir);
 }
 
-/* Write n numbers on a single node. snapshot: entries before one is taken; at most one is. */
+/* Create n sessions on a single node. `snapshot` is the snapshot threshold in entries; at most one
+ * snapshot is taken. */
 static void fill(const char *dir, unsigned n, unsigned snapshot)
 {
 	struct disk_group g;
@@ -238,14 +241,15 @@ static void fill(const char *dir, unsigned n, unsigned snapshot)
 		while (done_ok == 0 && turns++ < TURNS_MAX)
 			disk_group_turn(&g);
 	}
-	/* One that is still being taken leaves chunks that nobody reads. */
+	/* Wait for the snapshot: an unfinished one leaves chunks that are never loaded. */
 	while (snapshot <= n && consensus_snapshotter(g.nodes[0].consensus)->nth == 0 &&
 	       turns++ < TURNS_MAX)
 		disk_group_turn(&g);
 	disk_group_close(&g);
 }
 
-/* The last file in a directory that starts with prefix and contains part. */
+/* Store in ret the lexically last file name in dir/sub that starts with prefix and contains part,
+ * ignoring .meta files. */
 static void find_in(const char *dir, const char *sub, const char *prefix, const char *part,
                     char ret[256])
 {
@@ -320,13 +324,13 @@ TEST(a_torn_open_segment_is_cut_and_loads)
 
 	disk_dir_make(dir);
 	fill(dir, 20, 1000);
-	/* As after a crash: the segment is still open, its last write only half there. */
+	/* Simulate a crash: the segment is still open and its last write is incomplete. */
 	find_file(dir, "000", "-", name);
 	fd = open_file(dir, name);
 	memset(garbage, 0x5a, sizeof garbage);
 	assert_int_equal(fstat(fd, &before), 0);
 	assert_int_equal(pwrite(fd, garbage, sizeof garbage, before.st_size), sizeof garbage);
-	assert_int_equal(ftruncate(fd, SEGMENT_BYTES_MAX), 0); /* as it was preallocated */
+	assert_int_equal(ftruncate(fd, SEGMENT_BYTES_MAX), 0); /* preallocated size */
 	close(fd);
 	snprintf(from, sizeof from, "%s/0/%s", dir, name);
 	snprintf(to, sizeof to, "%s/0/open-9", dir);
@@ -369,7 +373,7 @@ TEST(a_damaged_snapshot_is_named)
 	find_file(dir, "snapshot-", "-", name);
 	flip(dir, name, 40);
 	assert_int_equal(start_again(dir, why), ST_CORRUPT);
-	/* libraft does not tell the time stamp at the end of the name. */
+	/* libraft does not report the timestamp at the end of the name. */
 	*strrchr(name, '-') = '\0';
 	assert_non_null(strstr(why, name));
 	disk_dir_remove(dir);

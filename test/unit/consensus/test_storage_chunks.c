@@ -1,4 +1,5 @@
-/* The chunk disk on files: what it says is there can be read, whoever stored it. */
+/* Tests for file-backed chunk storage. A chunk that is reported as present must be readable, no
+ * matter which request stored it. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,10 +14,10 @@
 enum { STORES = 16, CHUNK_BYTES = 100000 };
 
 struct seen {
-	unsigned n;                 /* answers */
-	enum status stored[STORES]; /* by tag */
-	enum status synced;         /* of the sync, tag STORES */
-	unsigned n_synced;          /* its answers */
+	unsigned n;                 /* completed store requests */
+	enum status stored[STORES]; /* result of each store request, by tag */
+	enum status synced;         /* result of the sync request (tag STORES) */
+	unsigned n_synced;          /* completed sync requests */
 };
 
 static void on_stored(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len)
@@ -101,7 +102,7 @@ TEST(one_version_can_be_stored_by_several_at_a_time)
 	assert_true(seen.n_synced == 1 && seen.synced == ST_OK);
 	close_files(&loop, files);
 
-	/* Whoever starts next finds it, whole, and nothing else. */
+	/* After reopening, the chunk is present and intact. */
 	open_files(&loop, dir, &seen, &files);
 	d = chunk_files_disk(files);
 	assert_true(d->has(d, &name));
@@ -154,7 +155,8 @@ TEST(the_last_mark_is_kept_and_a_damaged_one_is_none)
 	assert_int_equal(d->marked(d, &found), ST_NOT_FOUND);
 	for (i = 0; i < 2; i++) {
 		assert_true(d->mark(d, &marks[i]));
-		/* One at a time; whoever asks has a newer one later on. */
+		/* Only one write may be in progress. The caller retries later with a newer
+		 * checkpoint. */
 		assert_false(d->mark(d, &marks[i]));
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}

@@ -1,5 +1,5 @@
-/* Messages that decode well and make no sense reach a running raft: it must neither abort nor
- * lose what was acknowledged. */
+/* Tests that send well-formed but semantically invalid messages to a running Raft node. It must
+ * neither abort nor lose acknowledged entries. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +20,8 @@ static unsigned elect(void)
 	return (unsigned)rc_leader(&rc);
 }
 
-/* Near the truth, so that it gets past the first checks. */
+/* Return a random value that is usually equal or close to `actual`, so that messages pass the first
+ * validation checks. */
 static uint64_t near(uint64_t truth)
 {
 	switch (prng_range(&rc.prng, 0, 7)) {
@@ -106,7 +107,8 @@ static void free_append(struct raft_message *m)
 	free(m->append_entries.entries);
 }
 
-/* As a leader sends it; its chunks follow when they are asked for. */
+/* Encode the store's snapshot manifest as a leader sends it. Chunks are sent separately, on
+ * request. */
 static void make_manifest(struct store *s, struct buf *ret)
 {
 	struct image *im;
@@ -406,7 +408,8 @@ TEST(a_follower_learns_a_change_in_the_middle_of_a_message)
 	rc_run_ms(&rc, 100);
 	rc_isolate(&rc, behind, false);
 	rc_run_ms(&rc, 1000);
-	/* It leads now, and can change the membership: it knows that the last change is done. */
+	/* Make the follower leader. It can change the membership only if it knows that the previous
+	 * change is committed. */
 	assert_int_equal(consensus_transfer(rc.nodes[(unsigned)rc_leader(&rc)].consensus,
 	                                    rc.nodes[behind].id, rc_change_cb, &rc),
 	                 ST_OK);
@@ -417,7 +420,8 @@ TEST(a_follower_learns_a_change_in_the_middle_of_a_message)
 	rc_close(&rc);
 }
 
-/* A configuration of the first n members that ever were. */
+/* Build a configuration entry for the first n nodes, of which the first three are voters. The
+ * caller frees entry.buf.base with raft_free(). */
 static struct raft_entry configuration_of(unsigned n, raft_term term)
 {
 	struct raft_entry entry = {.term = term, .type = RAFT_CHANGE};
@@ -439,7 +443,8 @@ static struct raft_entry configuration_of(unsigned n, raft_term term)
 	return entry;
 }
 
-/* A follower that hears nobody else: it and its leader, whose words the test invents. */
+/* Start a cluster and isolate a follower, so that the test can forge its leader's messages. Returns
+ * the follower's index and stores the leader's in *ret_leader. */
 static unsigned lonely_follower(uint64_t seed, unsigned *ret_leader)
 {
 	unsigned other;
@@ -455,7 +460,8 @@ static unsigned lonely_follower(uint64_t seed, unsigned *ret_leader)
 	return other;
 }
 
-/* The leader of a later term has another entry at this index, and all before it. */
+/* Send an AppendEntries from a later term that conflicts at `index` and matches all earlier
+ * entries. */
 static void contradict(unsigned from, unsigned to, raft_index index, raft_term prev_term)
 {
 	uint64_t nothing = 0;
@@ -472,10 +478,11 @@ static void contradict(unsigned from, unsigned to, raft_index index, raft_term p
 	assert_true(rc_view(&rc, to).last_stored < index);
 }
 
-/* Two changes of configuration behind what this follower knows to be committed: in one message,
- * as a leader sends them that has restarted since; or in two, and the second brings the news
- * that the first is committed. The first one stays when the second is cut off: whoever made
- * the second had seen it committed. */
+/* Append two configuration changes beyond a follower's commit index, then truncate the second. The
+ * first must stay in effect, because the leader that created the second had seen it committed.
+ *
+ * If `together` is true, both arrive in one message, as from a leader that has since restarted.
+ * Otherwise the second message also commits the first change. */
 static void two_changes_then_a_cut(bool together)
 {
 	struct raft_entry changes[2];
@@ -564,7 +571,7 @@ TEST(full_disks_refuse_writes_and_recover)
 		assert_true(consensus_disk_short(rc.nodes[i].consensus));
 	(void)rc_create(&rc, leader, 1, &st);
 	assert_int_equal(st, ST_NO_SPACE);
-	/* A full disk does not keep anybody from leading. */
+	/* A full disk does not prevent a node from becoming leader. */
 	rc_isolate(&rc, leader, true);
 	assert_true(rc_run_until(&rc, rc_other_leads, leader, 3000));
 	rc_isolate(&rc, leader, false);

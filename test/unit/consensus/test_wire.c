@@ -37,7 +37,7 @@ TEST(entries_come_back_in_one_batch)
 	m.append_entries.entries = entries;
 	m.append_entries.n_entries = 4;
 	buf_init(&b, 4096);
-	/* The last two only: they follow the second. */
+	/* Encode only the last two entries, so the second becomes the previous entry. */
 	wire_encode(&b, &m, 2, 2);
 	assert_int_equal(wire_decode(b.base, b.len, &w), ST_OK);
 	assert_true(w.message.append_entries.prev_log_index == 12);
@@ -131,18 +131,18 @@ TEST(only_sound_configurations_pass)
 	assert_true(wire_configuration_ok(bytes, buf.len));
 	for (i = 0; i < buf.len - 8; i++)
 		assert_false(wire_configuration_ok(bytes, i));
-	bytes[1] = 200; /* servers that are not there */
+	bytes[1] = 200; /* server count exceeds the data */
 	assert_false(wire_configuration_ok(bytes, buf.len));
 	bytes[1] = 2;
-	bytes[9] = 6; /* the id of the other one */
+	bytes[9] = 6; /* duplicate server ID */
 	assert_false(wire_configuration_ok(bytes, buf.len));
 	bytes[9] = 5;
-	bytes[0] = 2; /* format */
+	bytes[0] = 2; /* unknown format version */
 	assert_false(wire_configuration_ok(bytes, buf.len));
 	raft_free(buf.base);
 }
 
-/* The n-th allocation fails. */
+/* An allocator that fails after `left` successful allocations. */
 struct miser {
 	unsigned left;
 };

@@ -11,13 +11,13 @@
 #include "control/server.h"
 #include "testing.h"
 
-/* A node in this thread, its asker in a thread of libuv's pool. */
+/* A control socket server that runs on the test's thread. Clients run in libuv's thread pool. */
 struct fixture {
 	uv_loop_t loop;
 	struct control *control;
 	char dir[512];
-	char root[64]; /* what to remove at the end */
-	uint64_t kept; /* a request that is not answered at once */
+	char root[64]; /* temporary directory, removed at teardown */
+	uint64_t kept; /* ID of the request whose reply is deferred */
 	unsigned gone;
 };
 
@@ -215,7 +215,7 @@ TEST(a_node_that_is_not_there_is_told_from_one_that_is_dead)
 	close(fd);
 	stale.data_dir = f.dir;
 	assert_int_equal(control_call(&stale, &answer), ST_REFUSED);
-	/* The file of a dead node is replaced. */
+	/* A stale socket file is replaced. */
 	open_control(&f);
 	assert_echo(&f, "again");
 	tear_down(&f);

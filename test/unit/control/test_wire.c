@@ -83,7 +83,7 @@ TEST(random_changes_never_read_outside_the_frame)
 		buf_init(&b, 4096);
 		control_ask_encode(&b, "eval", args, 2);
 		b.base[prng_range(&p, 0, (int64_t)b.len - 1)] = (uint8_t)prng_next(&p);
-		/* An exact copy, so that the sanitizer sees one byte too many. */
+		/* Use an exact-size copy so that the sanitizer detects a one-byte overread. */
 		copy = malloc(b.len);
 		assert_non_null(copy);
 		memcpy(copy, b.base, b.len);

@@ -1,5 +1,5 @@
-/* The frontend's thread: what a route asked for is answered exactly once, whenever the node ends,
- * and by the node itself while its loop turns. */
+/* Tests for the HTTP thread. Each request from a route to the replica completes exactly once, even
+ * at shutdown. The replica itself serves probes as long as its event loop is running. */
 #include "frontend/frontend.h"
 
 #include <arpa/inet.h>
@@ -18,7 +18,7 @@
 
 enum { APPENDS = 10000, LOOKS = 10 };
 
-/* Written by the thread; read when it is gone. */
+/* Written by the HTTP thread, and read by the test only after that thread has exited. */
 static struct state_call calls[APPENDS];
 static unsigned told;
 
@@ -30,7 +30,7 @@ static void on_told(struct state_call *c, enum status st, const struct store_ans
 	told++;
 }
 
-/* Appends to one stream: each waits for the one before it. */
+/* Route handler that queues APPENDS appends to one stream. Each waits for the previous one. */
 static void append_all(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	struct http_answer done = {.code = 204};
@@ -48,7 +48,7 @@ static const struct route routes[] = {
     PROBE_ROUTES, {"/append", NULL, 1U << VERB_GET, {0}, append_all, NULL}, {.path = NULL}};
 
 static atomic_int_fast64_t time_us;
-static atomic_uint looks; /* at the clock */
+static atomic_uint looks;
 
 static int64_t now(void *arg)
 {
@@ -76,7 +76,7 @@ static uint64_t on_page_alone(void *arg, uint32_t page, int64_t still_us, struct
 	return 503;
 }
 
-/* A port that is free now. */
+/* Return a currently unused loopback TCP port. */
 static uint16_t free_port(void)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};

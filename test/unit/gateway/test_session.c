@@ -1,4 +1,4 @@
-/* What an MCP request finds in its session, which was read once for all of it. */
+/* Tests that a single session read provides all the session data an MCP request needs. */
 #include <string.h>
 
 #include "gateway/internal.h"
@@ -15,7 +15,7 @@ static void put_text(struct buf *b, const void *at, size_t len)
 	buf_bytes(b, at, len);
 }
 
-/* As replica/ipc_session.c tells them. */
+/* Append a key-value pair in the encoding used by replica/ipc_session.c. */
 static void put_key(struct buf *b, const char *name, const void *value, size_t len)
 {
 	buf_u8(b, 1);

@@ -1,4 +1,5 @@
-/* A connection of http/conn.h, and whoever sends and answers on it. */
+/* Test fixture that acts as both the client and the request handler of an HTTP connection
+ * (http/conn.h). */
 #ifndef UNIT_HTTP_CONN_FIXTURE_H
 #define UNIT_HTTP_CONN_FIXTURE_H
 
@@ -11,12 +12,12 @@
 
 #define SECOND ((int64_t)1000000)
 
-/* A connection and what was seen on it, one line an event. */
+/* An HTTP connection under test, with a trace that has one line per request or response. */
 struct scene {
 	struct http_conn c;
 	int64_t now_us;
 	struct http_terms terms;
-	bool hold; /* requests are not answered */
+	bool hold; /* leave requests pending */
 	struct buf trace;
 };
 
@@ -34,7 +35,7 @@ static inline void scene_close(struct scene *s)
 	buf_close(&s->trace);
 }
 
-/* Bytes to be sent; none: "". */
+/* Return the number of output bytes waiting to be sent. */
 static inline size_t out_len(const struct scene *s)
 {
 	size_t len;
@@ -43,7 +44,7 @@ static inline size_t out_len(const struct scene *s)
 	return len;
 }
 
-/* What is to be sent is taken by the peer, as it stands. */
+/* Assert that the pending output equals `want`, and mark it as sent. */
 static inline void assert_out(struct scene *s, const char *want)
 {
 	const size_t len = out_len(s);
@@ -55,7 +56,7 @@ static inline void assert_out(struct scene *s, const char *want)
 	http_conn_sent(&s->c, s->now_us, len);
 }
 
-/* The first line of each answer in out, which is taken by the peer. */
+/* Append the status code of each pending response to the trace, and mark all output as sent. */
 static inline void take_out(struct scene *s)
 {
 	size_t left;
@@ -83,7 +84,8 @@ static inline void take_out(struct scene *s)
 		http_conn_sent(&s->c, s->now_us, out_len(s));
 }
 
-/* The next request, whatever its path. */
+/* Accept and return the next request, regardless of its path. Returns NULL if no complete request
+ * is available. */
 static inline const struct http_request *next_request(struct scene *s)
 {
 	if (http_conn_next(&s->c, s->now_us) == HTTP_CONN_DECIDE)
@@ -91,6 +93,7 @@ static inline const struct http_request *next_request(struct scene *s)
 	return http_conn_next(&s->c, s->now_us) == HTTP_CONN_ASKED ? s->c.request : NULL;
 }
 
+/* Trace each complete request and respond with 200 unless s->hold is set, then drain the output. */
 static inline void answer(struct scene *s)
 {
 	const struct http_answer a = {200, "text/plain", NULL, "yes\n", 4, 0, false};
@@ -106,6 +109,7 @@ static inline void answer(struct scene *s)
 	take_out(s);
 }
 
+/* Feed len bytes to the connection in pieces of `step` bytes, serving requests after each piece. */
 static inline void send_bytes(struct scene *s, const char *bytes, size_t len, size_t step)
 {
 	for (size_t at = 0; at < len; at += step) {
@@ -120,12 +124,13 @@ static inline void send_text(struct scene *s, const char *text)
 	send_bytes(s, text, strlen(text), strlen(text));
 }
 
-/* It comes, and nobody looks at it yet. */
+/* Feed text to the connection as received input, without handling any requests. */
 static inline void take_text(struct scene *s, const char *text)
 {
 	http_conn_take(&s->c, s->now_us, (const uint8_t *)text, strlen(text));
 }
 
+/* Assert that the trace equals `want`, and clear it. */
 static inline void assert_trace(struct scene *s, const char *want)
 {
 	assert_string_equal(s->trace.len == 0 ? "" : buf_text(&s->trace), want);

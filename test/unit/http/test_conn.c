@@ -307,13 +307,13 @@ TEST(a_body_is_refused_before_it_is_sent)
 	assert_out(&s, "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n"
 	               "Cache-Control: no-store\r\nWWW-Authenticate: Bearer\r\n"
 	               "Connection: close\r\n\r\n");
-	/* What still comes is read and dropped. */
+	/* Further input is read and discarded. */
 	assert_int_equal(s.c.state, HTTP_CONN_DRAIN);
 	assert_int_equal(http_conn_reads(&s.c), HTTP_READ_MAX);
 	scene_close(&s);
 }
 
-/* As above, but there is no body that could be in the way. */
+/* A rejected request without a body leaves no unread input, so the connection can be reused. */
 TEST(a_connection_outlives_the_refusal_of_a_request_without_a_body)
 {
 	const struct http_answer no = {404, NULL, NULL, NULL, 0, 0, false};

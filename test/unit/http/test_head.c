@@ -5,7 +5,9 @@
 
 #include "http/head.h"
 
-/* What a head comes to, in a line: "verb path?query keep|close none|N|chunked" or "code what". */
+/* Parse a request line and headers, and summarize the result in ret: "METHOD PATH|QUERY CONNECTION
+ * LENGTH" on success, "more" if the input is incomplete, or the HTTP status code if it is
+ * rejected. */
 static void read_head(const char *text, char *ret, size_t cap)
 {
 	static const char *const verbs[] = {"get", "head", "post", "delete", "options", "other"};
@@ -47,13 +49,13 @@ static const struct {
     {"GET / HTTP/1.1\r\nHost: a\r\n", "more"},
     {"GET / HTTP/1.1\r", "more"},
     {"", "more"},
-    /* lines */
+    /* Line syntax */
     {"GET / HTTP/1.1\nHost: a\n\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nX: a\r\n b\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nX: \x01\r\n\r\n", "400"},
     {" GET / HTTP/1.1\r\nHost: a\r\n\r\n", "400"},
-    /* request line */
+    /* Request line */
     {"GET  HTTP/1.1\r\nHost: a\r\n\r\n", "400"},
     {"GET nonsense HTTP/1.1\r\nHost: a\r\n\r\n", "400"},
     {"NOSUCH / HTTP/1.1\r\nHost: a\r\n\r\n", "501"},
@@ -63,14 +65,14 @@ static const struct {
     {"GET / HTTP/1.2\r\nHost: a\r\n\r\n", "505"},
     {"GET / HTCPCP/1.0\r\nHost: a\r\n\r\n", "505"},
     {"GET /\r\n\r\n", "505"},
-    /* headers */
+    /* Header fields */
     {"GET / HTTP/1.1\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nX y: 1\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nX : 1\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\n: 1\r\n\r\n", "400"},
     {"GET / HTTP/1.1\r\nHost: a\r\nExpect: miracles\r\n\r\n", "417"},
-    /* framing */
+    /* Message framing */
     {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\n", "400"},
     {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5, 5\r\n\r\n", "400"},
     {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: +5\r\n\r\n", "400"},

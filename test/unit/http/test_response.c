@@ -1,4 +1,4 @@
-/* Answers that come in pieces, and what they cost. */
+/* Tests for streamed HTTP responses and their memory use. */
 #include "conn_fixture.h"
 
 static void begin(struct scene *s, const char *request)

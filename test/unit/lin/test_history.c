@@ -1,4 +1,5 @@
-/* Histories are read as documented, or refused with a reason, and written back the same. */
+/* Tests for the linearizability checker's history format: parsing, error messages and round
+ * trips. */
 #include "lin/history.h"
 
 #include "testing.h"

@@ -1,4 +1,5 @@
-/* The checker against all orders tried one by one, and on histories of the size that it is for. */
+/* Tests for the linearizability checker: comparison with a brute-force search on small histories,
+ * and runs on histories of realistic size. */
 #include "lin/lin.h"
 
 #include "testing.h"
@@ -12,20 +13,20 @@
 #include "lin/limits.h"
 
 enum {
-	BRUTE_OPS = 7, /* 5040 orders at most, times 128 choices of what happened */
+	BRUTE_OPS = 7, /* at most 5040 orders times 128 subsets that took effect */
 	RANDOM_ROUNDS = 20000,
 	BIG_OPS = 100000,
 	BIG_PROCESSES = 40,
 };
 
-/* --- Every order, one by one ------------------------------------------------------------ */
+/* --- Brute-force reference checker ----------------------------------------------------------- */
 
 struct brute {
 	const struct history *h;
 	bool used[BRUTE_OPS];
 };
 
-/* The register after the operation, or false when it could not be so. */
+/* Apply op to the register *state. Returns false if op is inconsistent with that state. */
 static bool apply(const struct history_op *op, uint32_t *state)
 {
 	switch (op->f) {
@@ -46,7 +47,8 @@ static bool apply(const struct history_op *op, uint32_t *state)
 	return true;
 }
 
-/* No operation that is left out had its answer before this one was asked. */
+/* Return true if operation `at` can be linearized next: no remaining successful operation returned
+ * before it was invoked. */
 static bool may_be_next(const struct brute *b, size_t at)
 {
 	for (size_t i = 0; i < b->h->n_ops; i++) {
@@ -59,7 +61,8 @@ static bool may_be_next(const struct brute *b, size_t at)
 	return true;
 }
 
-/* Is there an order of what is left? The depth is bounded by BRUTE_OPS. */
+/* Return true if the remaining operations can be linearized, starting from the register value
+ * `state`. The recursion depth is bounded by BRUTE_OPS. */
 static bool brute_order(struct brute *b, uint32_t state)
 {
 	bool all = true;
@@ -137,7 +140,7 @@ static void random_history(struct history *h, uint64_t seed)
 	}
 }
 
-/* What is shown as the reason must be violated by itself. */
+/* Assert that the counterexample reported in r is not linearizable on its own. */
 static void assert_reason(const struct history *h, const struct lin_result *r)
 {
 	struct history part = *h;
@@ -192,19 +195,20 @@ TEST(small_histories_get_the_verdict_of_all_orders)
 
 /* --- Large histories -------------------------------------------------------------------- */
 
-/* A register that behaves, with operations that take effect somewhere between their ends. */
+/* Generator of linearizable histories. It simulates a correct register on which each operation
+ * takes effect between its invocation and its return. */
 struct world {
 	struct history h;
 	struct prng prng;
 	uint32_t state;
 	uint32_t key;
 	uint32_t processes[BIG_PROCESSES];
-	uint32_t results[BIG_PROCESSES]; /* of a read that took effect */
+	uint32_t results[BIG_PROCESSES]; /* value that each process's read observed */
 	bool took_effect[BIG_PROCESSES];
-	int64_t values; /* different ones; 0: every write has its own */
-	int64_t next;   /* value */
-	unsigned infos; /* in a thousand */
-	unsigned reads; /* in a hundred */
+	int64_t values; /* number of distinct values, or 0 to make every write unique */
+	int64_t next;   /* last unique value generated */
+	unsigned infos; /* operations with unknown outcome, per thousand */
+	unsigned reads; /* percentage of operations that are reads */
 	int64_t now;
 };
 
@@ -314,7 +318,7 @@ TEST(one_stale_read_among_a_hundred_thousand_operations_is_found_and_shown_alone
 
 	world_init(&w, 4);
 	world_run(&w, BIG_OPS / 2);
-	/* All is quiet, the register is written once more; then an old value is read. */
+	/* Complete all pending operations, write once more, and then read the previous value. */
 	for (size_t i = 0; i < BIG_PROCESSES; i++) {
 		if (w.h.symbols[w.processes[i]].open == 0)
 			continue;

@@ -1,4 +1,5 @@
-/* The set of configurations remembers all and invents none. */
+/* Tests for the checker's set of visited configurations: no false negatives and no false
+ * positives. */
 #include "lin/memo.h"
 
 #include "testing.h"

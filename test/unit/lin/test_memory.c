@@ -1,4 +1,5 @@
-/* Every allocation fails once: the checker says so, leaks nothing, and never gives a verdict. */
+/* Fail each allocation in turn. The checker must return ST_NOMEM, leak nothing and report no
+ * result. */
 #include "lin/lin.h"
 
 #include "testing.h"
@@ -8,7 +9,7 @@
 
 #include "lin/limits.h"
 
-/* The linker sends our calls here (--wrap); libraries keep their own. */
+/* The linker redirects this project's allocations here (--wrap). Libraries are not affected. */
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t n, size_t size);
 void *__real_realloc(void *old, size_t size);
@@ -18,7 +19,7 @@ void *__wrap_calloc(size_t n, size_t size);
 void *__wrap_realloc(void *old, size_t size);
 char *__wrap_strdup(const char *text);
 
-static unsigned left; /* allocations until one fails; 0: none does */
+static unsigned left; /* allocations until the injected failure; 0 disables it */
 
 static bool fails(void)
 {
@@ -45,7 +46,8 @@ char *__wrap_strdup(const char *text)
 	return fails() ? NULL : __real_strdup(text);
 }
 
-/* One operation of a process of its own. */
+/* Append one successful operation on key "x" to the history. The process number is also its
+ * timestamp. */
 static enum status add(struct history *h, enum history_f f, int64_t process, int64_t value)
 {
 	struct history_op op = {.f = f};
@@ -62,7 +64,8 @@ static enum status add(struct history *h, enum history_f f, int64_t process, int
 	return st;
 }
 
-/* Many values one after the other, then an old one: every growth and the shrinking happen. */
+/* Check a history of many sequential writes followed by a stale read. This exercises all array
+ * growth and the shrinking of the counterexample. */
 static enum status stale(struct history *h, struct lin_result *r)
 {
 	enum status st = history_init(h);

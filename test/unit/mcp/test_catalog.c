@@ -1,4 +1,4 @@
-/* What clients find: in order, in pages, by name and by template. */
+/* Tests for the catalog: ordering, pagination, and lookup by name and URI template. */
 #include "mcp/catalog.h"
 
 #include <fnmatch.h>
@@ -32,7 +32,7 @@ TEST(lists_are_in_order_and_come_in_pages)
 	for (unsigned i = 0; i < TOOLS; i++) {
 		char text[128];
 
-		/* In any order. */
+		/* Insert the tools out of order. */
 		(void)snprintf(text, sizeof text,
 		               "{\"name\":\"t%03u\",\"inputSchema\":{\"type\":\"object\"}}",
 		               i * 7 % TOOLS);
@@ -96,7 +96,7 @@ static void nth_string(unsigned n, const char *const alphabet[4], char ret[32])
 
 TEST(template_matching_agrees_with_fnmatch)
 {
-	enum { STRINGS = 1365 }; /* all with up to five letters */
+	enum { STRINGS = 1365 }; /* number of strings of up to five letters */
 	static const char *const templates[] = {"a", "b", "/", "{v}"};
 	static const char *const globs[] = {"a", "b", "/", "?*"};
 	static const char *const uris[] = {"a", "b", "/", "ab"};

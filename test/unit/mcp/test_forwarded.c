@@ -1,4 +1,5 @@
-/* What nodes tell each other about servers that remember something: read by members alone. */
+/* Tests for the messages that nodes exchange about stateful upstreams, which only cluster members
+ * can decrypt. */
 #include "mcp/forwarded.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
-/* The record of a request: every node that reads it comes to the same end. Ids of its events. */
+/* Tests for the call journal, from which every node must derive the same state, and for SSE event
+ * IDs. */
 #include "mcp/journal.h"
 
 #include <string.h>

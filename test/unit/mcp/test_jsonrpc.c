@@ -1,4 +1,5 @@
-/* JSON-RPC to the letter: what is refused, and that ids come back as they were sent. */
+/* Tests for strict JSON-RPC parsing: invalid messages are rejected, and IDs are echoed
+ * unchanged. */
 #include "mcp/jsonrpc.h"
 
 #include <string.h>
@@ -12,7 +13,7 @@ static json_t *parse(const char *text)
 	return rpc_parse(text, strlen(text), why);
 }
 
-/* The rule that it breaks; "": none. */
+/* Return the reason why text is not a valid JSON-RPC message, or "" if it is valid. */
 static const char *rule_of(const char *text)
 {
 	struct rpc_message m;
@@ -36,7 +37,8 @@ TEST(texts_that_two_readers_could_understand_differently_are_refused)
 		assert_null(parse(bad[i]));
 }
 
-/* A request with so many levels, its own among them. */
+/* Parse a request nested `levels` deep, counting the top-level object. The caller releases
+ * *ret_value. */
 static enum status read_deep(size_t levels, struct rpc_message *ret, json_t **ret_value)
 {
 	char text[400] = "{\"jsonrpc\":\"2.0\",\"id\":7,\"method\":\"m\",\"params\":{\"a\":";
@@ -145,7 +147,8 @@ TEST(errors_and_calls_are_written_in_one_line)
 	buf_close(&b);
 }
 
-/* The result in this, which has such an id. */
+/* Encode a response with the given ID and result, and assert that rpc_result_in() extracts that
+ * result. */
 static void assert_result(const char *id, const char *result)
 {
 	json_t *value = json_loads(id, JSON_DECODE_ANY, NULL);

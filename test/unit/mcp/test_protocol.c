@@ -1,11 +1,13 @@
-/* What each result of 2026-07-28 has is added to a text as it is to a value. */
+/* Tests that adding the result fields of MCP 2026-07-28 to serialized JSON is equivalent to adding
+ * them to a parsed value. */
 #include "mcp/protocol.h"
 
 #include <string.h>
 
 #include "testing.h"
 
-/* Was it added without reading the text? Then it is what reading it gives. */
+/* Return true if mcp_complete_text() added the fields to result without parsing it. If so, also
+ * assert that the output equals that of mcp_complete(). */
 static bool completes(const char *result)
 {
 	json_t *read = json_loads(result, 0, NULL);

@@ -1,4 +1,5 @@
-/* requestState: only what this cluster sealed, for this request, leads anywhere. */
+/* Tests for resume tokens (requestState). A token is valid only if this cluster issued it for the
+ * same request. */
 #include "mcp/resume_token.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
-/* JSON Schema: the place in the value and the rule are named. That its verdicts are those of ajv is
- * the business of test/mcp/test_schemas.py. */
+/* Tests that JSON Schema errors give the path of the value and the violated rule.
+ * test/mcp/test_schemas.py checks that the results agree with ajv. */
 #include "mcp/schema.h"
 
 #include <string.h>

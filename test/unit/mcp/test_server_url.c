@@ -1,4 +1,4 @@
-/* Addresses that servers tell: theirs are followed, others never. */
+/* Tests for URLs supplied by an upstream: only same-origin URLs are followed. */
 #include "mcp/server_url.h"
 
 #include <string.h>
@@ -32,7 +32,7 @@ TEST(what_a_server_tells_is_on_itself_or_nothing)
 	static const struct {
 		const char *base;
 		const char *told;
-		const char *url; /* NULL: nothing */
+		const char *url; /* expected result, or NULL if rejected */
 	} cases[] = {
 	    {"http://a/x/mcp?k=1", "/messages?id=2", "http://a/messages?id=2"},
 	    {"http://a/x/mcp?k=1", "messages", "http://a/x/messages"},
@@ -66,7 +66,7 @@ TEST(none_is_longer_than_it_may_be)
 	char url[SERVER_URL_MAX];
 
 	memset(told + 1, 'x', sizeof told - 11);
-	assert_true(url_resolve("http://a", told, url)); /* 4095 bytes and the end */
+	assert_true(url_resolve("http://a", told, url)); /* just below the limit */
 	assert_int_equal(strlen(url), SERVER_URL_MAX - 2);
 	strcat(told, "xx");
 	assert_false(url_resolve("http://a", told, url));

@@ -1,4 +1,4 @@
-/* Heads of skills: what clients read there, and what is refused. */
+/* Tests for parsing and validating the YAML front matter of skills. */
 #include "mcp/skill.h"
 
 #include <stdio.h>
@@ -58,7 +58,7 @@ TEST(what_clients_would_refuse_is_refused_here)
 	    {"---\nname: a\ndescription: b\nmetadata: {v: 1.0}\n---\n", "quote its numbers"},
 	    {"---\nname: a\ndescription: b\nsize: 0x10\n---\n", "quote it: 0x10"},
 	    {"---\nname: a\ndescription: b\nsize: 99999999999999999999\n---\n", "too large"},
-	    /* One that holds itself, and one that doubles with each line. */
+	    /* A recursive alias, and aliases that expand exponentially. */
 	    {"---\nname: a\ndescription: b\nall: &x [*x]\n---\n", "too many values"},
 	    {"---\na: &a [1,1,1,1,1,1,1,1]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a]\n"
 	     "c: &c [*b,*b,*b,*b,*b,*b,*b,*b]\nd: [*c,*c,*c,*c,*c,*c,*c,*c]\n---\n",

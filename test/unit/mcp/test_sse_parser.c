@@ -1,4 +1,4 @@
-/* Event streams as they come over a network: in pieces, with all ends of lines. */
+/* Tests for the SSE parser with fragmented input and all line endings. */
 #include "mcp/sse_parser.h"
 
 #include <stdio.h>
@@ -6,7 +6,8 @@
 
 #include "testing.h"
 
-/* All data of a stream that comes in pieces of this size, and the last id. */
+/* Parse stream in chunks of chunk_size bytes. Writes each event's data in brackets to ret, followed
+ * by the last event ID. */
 static void read_all(const char *stream, size_t piece, char *ret, size_t cap)
 {
 	const size_t len = strlen(stream);

@@ -7,7 +7,7 @@
 
 #define SECOND ((int64_t)1000000)
 
-/* A node that served with all members heard. */
+/* Initialize the metrics of a node that is serving with all members reachable. */
 static void begin(struct metrics *m, struct raft_view *raft)
 {
 	const struct metrics_turn turn = {
@@ -40,7 +40,7 @@ TEST(a_time_falls_into_the_first_bucket_that_holds_it)
 	histogram_add(&h, bounds[0]);
 	histogram_add(&h, bounds[0] + 1);
 	histogram_add(&h, bounds[HISTOGRAM_BUCKETS - 1] + 1);
-	histogram_add(&h, -5); /* clocks: no time is negative */
+	histogram_add(&h, -5); /* negative durations count as zero */
 	assert_int_equal(h.counts[0], 2);
 	assert_int_equal(h.counts[1], 1);
 	assert_int_equal(h.counts[HISTOGRAM_BUCKETS], 1);
@@ -119,7 +119,7 @@ TEST(an_order_during_a_partition_makes_its_recovery_manual)
 	struct metrics m;
 
 	begin(&m, &raft);
-	metrics_order(&m, 5 * SECOND); /* nothing is wrong: it does not count */
+	metrics_order(&m, 5 * SECOND); /* ignored outside an incident */
 	metrics_member(&m, 10 * SECOND, "b", false, 0, 1);
 	metrics_order(&m, 20 * SECOND);
 	metrics_order(&m, 25 * SECOND);
@@ -146,7 +146,7 @@ TEST(an_order_that_is_refused_leaves_a_recovery_automatic)
 	assert_int_equal(m.by_hand, 0);
 	assert_int_equal(m.automatic, 1);
 
-	/* A later refusal takes nothing away from an order that was obeyed. */
+	/* A rejected command does not cancel the effect of an earlier accepted one. */
 	metrics_member(&m, 40 * SECOND, "b", false, 0, 1);
 	metrics_order(&m, 41 * SECOND);
 	metrics_order(&m, 42 * SECOND);
@@ -185,7 +185,7 @@ TEST(a_takeover_is_measured_from_the_old_leaders_last_word)
 	metrics_elected(&m, 10 * SECOND, &raft, SECOND);
 	assert_false(metrics_wants_elected(&m, &raft));
 	turn_in(&m, &raft, 10 * SECOND, CLUSTER_DEGRADED);
-	assert_int_equal(m.takeover.n, 0); /* nothing of its term is committed */
+	assert_int_equal(m.takeover.n, 0); /* no entry of the new term is committed yet */
 	raft.term_committed = true;
 	turn_in(&m, &raft, 11 * SECOND, CLUSTER_DEGRADED);
 	turn_in(&m, &raft, 12 * SECOND, CLUSTER_DEGRADED);

@@ -12,7 +12,8 @@ static struct metrics_view view;
 static struct cluster_status status;
 static struct raft_view raft;
 
-/* n members, the first one this node, the last one lost. */
+/* Set up the metrics view for a cluster of n members. The first is this node, and the last is
+ * unreachable. */
 static void scene(size_t n)
 {
 	memset(&status, 0, sizeof status);

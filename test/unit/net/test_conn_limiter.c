@@ -1,4 +1,5 @@
-/* Who gets a place while others flood the port: in virtual time, with random crowds. */
+/* Tests for the connection limiter under connection floods, in virtual time and with randomized
+ * clients. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,11 +12,11 @@ enum {
 	LOANS = 200,
 	PER_ADDRESS = 80,
 	GRACE_MS = 1000,
-	HONEST = 1, /* addresses */
+	HONEST = 1, /* client addresses */
 	FLOOD = 100,
 	SEEDS = 60,
 	STEPS = 4000,
-	HANDSHAKE_MS = 1800, /* of somebody far away, longer than the grace */
+	HANDSHAKE_MS = 1800, /* high-latency handshake, longer than the grace period */
 };
 
 static const struct places_limits limits = {MOST, LOANS, PER_ADDRESS, GRACE_MS};
@@ -45,7 +46,8 @@ static void port_close(struct port *p)
 	places_free(p->places);
 }
 
-/* NULL: refused. */
+/* Simulate a new connection from address, evicting another if the limiter selects one. Returns its
+ * slot, or NULL if it is rejected. */
 static struct place *come(struct port *p, uint32_t address)
 {
 	struct place *leaves;
@@ -82,7 +84,7 @@ TEST(an_address_gets_its_share_and_no_more)
 	crowd_in(&p, FLOOD, 1000);
 	assert_int_equal(places_taken(p.places), PER_ADDRESS);
 	assert_int_equal(p.refused, 1000 - PER_ADDRESS);
-	/* Whoever comes from there later finds only those who had their time. */
+	/* Later connections from that address evict only those whose grace period has expired. */
 	p.now_ms += GRACE_MS;
 	crowd_in(&p, FLOOD, 1000);
 	assert_int_equal(p.displaced, PER_ADDRESS);
@@ -121,7 +123,7 @@ TEST(one_more_of_a_crowd_of_hosts_gets_a_place)
 	port_close(&p);
 }
 
-/* Everybody comes from one address, as behind a proxy, and all at once. */
+/* All clients connect at once from a single address, as they do behind a proxy. */
 TEST(a_port_without_shares_refuses_nobody_and_displaces_the_oldest)
 {
 	const struct places_limits all = {LOANS, LOANS, LOANS, GRACE_MS};
@@ -137,7 +139,7 @@ TEST(a_port_without_shares_refuses_nobody_and_displaces_the_oldest)
 	assert_ptr_equal(leaves, &p.conns[0]);
 	places_leave(p.places, leaves);
 	places_enter(p.places, &p.conns[0], HONEST, p.now_ms);
-	/* Who has just come is idle, and stays. */
+	/* The new connection is idle, but is not the one evicted. */
 	assert_true(places_ask(p.places, HONEST, p.now_ms, false, &leaves));
 	assert_ptr_equal(leaves, &p.conns[1]);
 	port_close(&p);
@@ -191,12 +193,13 @@ TEST(a_number_is_never_used_again)
 	port_close(&p);
 }
 
-/* A flood from a few addresses, which hold on, hang up or come again as they like; meanwhile an
- * honest host far away needs longer than the grace for its handshake, time and again. */
+/* Simulate a flood from a few addresses that connect and disconnect at random. Meanwhile, a
+ * legitimate host repeatedly performs a handshake that outlasts the grace period, and must be
+ * neither rejected nor evicted. */
 static void flood(struct port *p, struct prng *rng)
 {
 	const uint32_t addresses = (uint32_t)prng_range(rng, 1, 4);
-	const int64_t hurry = prng_range(rng, 1, 40); /* newcomers a step */
+	const int64_t hurry = prng_range(rng, 1, 40); /* maximum new connections per step */
 	struct place *nonmember = NULL;
 	uint64_t number = 0;
 	int64_t until_ms = 0;

@@ -1,4 +1,4 @@
-/* How much of a log strangers can fill, in virtual time. */
+/* Tests that unauthenticated peers cannot flood the log. They run in virtual time. */
 #include <stdio.h>
 #include <string.h>
 
@@ -7,8 +7,8 @@
 
 static const char cookie[] = "wrong cookie";
 
-/* So many handshakes, each with a name of its own, from so many addresses, a millisecond apart.
- * Returns how many are told. */
+/* Simulate n rejected handshakes, 1 ms apart, each with a unique node name and spread over the
+ * given number of addresses. Returns how many would be logged. */
 static unsigned flood(struct refusals *r, unsigned n, unsigned addresses)
 {
 	unsigned told = 0;

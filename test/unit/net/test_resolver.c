@@ -1,6 +1,6 @@
-/* Names to addresses, and a resolver that does not answer.
+/* Tests for asynchronous name resolution, including a resolver that hangs.
  *
- * The resolver is this file's: getaddrinfo() below stands in for libc's. */
+ * The getaddrinfo() in this file overrides the one in libc. */
 #include <assert.h>
 #include <netdb.h>
 #include <semaphore.h>
@@ -14,8 +14,8 @@
 
 enum { PATIENCE_MS = 10000 };
 
-static sem_t answer_now; /* taken by each question before its answer */
-static sem_t answered;   /* given by each answer */
+static sem_t answer_now; /* each lookup blocks on this semaphore */
+static sem_t answered;   /* posted by each lookup once it is released */
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **ret)
@@ -69,7 +69,7 @@ static int teardown(void **state)
 	return sem_destroy(&answer_now) != 0 || sem_destroy(&answered) != 0;
 }
 
-/* Ask for a name, let the resolver answer, and run the loop to its end. */
+/* Resolve host: start the lookup, unblock the fake resolver and run the loop to completion. */
 static struct answer ask(const char *host)
 {
 	struct answer answer = {0};
@@ -96,7 +96,7 @@ static void the_answer_comes_in_the_loop(void **state)
 	assert_int_equal(ask("unknown").found.n, 0);
 }
 
-/* So a node whose resolver is cut off can stop. */
+/* A node must be able to shut down while its DNS server is unreachable. */
 static void nobody_waits_for_a_question_that_was_given_up(void **state)
 {
 	struct answer answer = {0};
@@ -109,7 +109,7 @@ static void nobody_waits_for_a_question_that_was_given_up(void **state)
 	net_resolve_cancel(question);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	sem_post(&answer_now); /* the late answer finds nobody */
+	sem_post(&answer_now); /* the late result is discarded */
 	while (sem_wait(&answered) != 0)
 		;
 	assert_int_equal(answer.times, 0);
@@ -120,7 +120,8 @@ static void late(uv_timer_t *timer)
 	*(bool *)timer->data = true;
 }
 
-/* What is done on libuv's pool, such as writes of the log, goes on. */
+/* A job for libuv's thread pool. It represents work, such as log writes, that a hung resolver must
+ * not block. */
 static void work(uv_work_t *work)
 {
 	*(bool *)work->data = true;
@@ -134,7 +135,7 @@ static void worked(uv_work_t *work, int status)
 
 static void a_silent_resolver_holds_up_nothing_else(void **state)
 {
-	enum { QUESTIONS = 8 }; /* more than the pool has threads */
+	enum { QUESTIONS = 8 }; /* more than the number of pool threads */
 	struct answer answers[QUESTIONS] = {0};
 	struct net_resolve *questions[QUESTIONS];
 	bool expired = false;

@@ -1,4 +1,4 @@
-/* What a real kernel says of a connection that ended. */
+/* Tests for how the real kernel reports a closed TCP connection. */
 #include "net/socket.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 enum { PATIENCE_MS = 10000 };
 
-/* Both ends of a connection over the loopback. */
+/* Create a loopback TCP connection and store its two sockets in ret. */
 static void connect_pair(int ret[2])
 {
 	struct sockaddr_in address;
@@ -35,8 +35,8 @@ static void await_events(int fd, short events)
 		assert_int_equal(poll(&poll_fd, 1, PATIENCE_MS), 1);
 }
 
-/* What the kernel says after each way to end. The trap: a read after a reset that a write has
- * noticed says "end of file", as after an orderly end. */
+/* An orderly close must be distinguished from a reset. read() alone cannot do that: once a write
+ * has consumed the reset error, read() returns EOF in both cases. */
 TEST(only_an_orderly_end_counts_as_one)
 {
 	const struct linger reset = {.l_onoff = 1};
@@ -49,7 +49,7 @@ TEST(only_an_orderly_end_counts_as_one)
 	close(fds[1]);
 	await_events(fds[0], POLLIN);
 	assert_true(net_socket_ended(fds[0]));
-	/* Whoever writes to the dead is answered with a reset, which takes nothing back. */
+	/* Writing to the closed peer triggers a reset, but the close still counts as orderly. */
 	assert_int_equal(write(fds[0], &byte, 1), 1);
 	await_events(fds[0], POLLERR);
 	assert_int_equal(read(fds[0], &byte, 1), 0);

@@ -1,5 +1,5 @@
-/* Which of the system's clocks are read. The test is the system: its own clock_gettime() stands in
- * for the C library's. */
+/* Tests for which system clocks the node reads. The clock_gettime() in this file overrides the one
+ * in libc. */
 #include <time.h>
 
 #include "node/node_internal.h"
@@ -21,7 +21,7 @@ TEST(time_counts_suspend)
 	clocks[CLOCK_BOOTTIME] = (struct timespec){100, 5000};
 	before_us = node_now_us(NULL);
 	assert_int_equal(before_us, 100000005);
-	/* An hour's sleep: one clock stands still. */
+	/* Simulate a one-hour suspend, during which CLOCK_MONOTONIC does not advance. */
 	clocks[CLOCK_BOOTTIME].tv_sec += 3600;
 	assert_int_equal(node_now_us(NULL) - before_us, INT64_C(3600000000));
 }

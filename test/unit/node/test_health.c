@@ -43,7 +43,8 @@ TEST(a_node_that_serves_is_ready_with_and_without_worries)
 	assert_verdict(&v, true, "member_not_storing");
 	v.disk_full = true;
 	assert_verdict(&v, true, "disk_full");
-	cluster.left_behind = true; /* reads here would wait for what it cannot store */
+	/* reads would wait for entries that the node cannot store */
+	cluster.left_behind = true;
 	assert_verdict(&v, false, "left_behind");
 }
 
@@ -54,12 +55,12 @@ TEST(a_node_that_does_not_serve_says_why)
 	v.agreed = false;
 	assert_verdict(&v, false, "founding");
 	v.may_serve = false;
-	assert_verdict(&v, false, "no_leader"); /* its lease is over, its state not yet */
+	assert_verdict(&v, false, "no_leader"); /* lease expired, state not yet updated */
 	cluster.state = CLUSTER_FENCED;
 	assert_verdict(&v, false, "no_leader");
 	cluster.reachable = 1;
 	assert_verdict(&v, false, "no_majority");
-	cluster.refusal = REFUSAL_COOKIE; /* it would wait for ever */
+	cluster.refusal = REFUSAL_COOKIE; /* waiting would never resolve this */
 	assert_verdict(&v, false, "wrong_cookie");
 	cluster.refusal = REFUSAL_NAME;
 	assert_verdict(&v, false, "duplicate_name");

@@ -1,5 +1,5 @@
-/* The order in which the identity file reaches the disk. The test stands in for the calls that
- * matter: what is renamed into place must have been synced, and the directory after it. */
+/* Tests that the identity file is written durably: the file is synced, then renamed, and then its
+ * directory is synced. This file overrides fsync() and rename() to record the order. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "node/identity_file.h"
 #include "testing.h"
 
-static char story[128]; /* one word a call */
+static char story[128]; /* intercepted calls, separated by spaces */
 
 static void tell(const char *word)
 {

@@ -1,4 +1,4 @@
-/* The newest lines of the flight recorder, for who looks at the live page. */
+/* Tests for the buffer of recent flight recorder lines that the dashboard displays. */
 #include "node/recent_lines.h"
 
 #include <stdio.h>

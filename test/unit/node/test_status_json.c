@@ -11,7 +11,8 @@
 static struct cluster_status cluster;
 static struct raft_view raft;
 
-/* Three members; this node is a, b leads, c is lost and hears a one way. */
+/* Set up a cluster of three members: a is this node, b is the leader, and c is unreachable because
+ * of a one-way partition in which it still receives from a. */
 static void set_up(void)
 {
 	static const char *const names[] = {"erlmcp@a", "erlmcp@b", "erlmcp@c"};
@@ -135,7 +136,7 @@ TEST(text_that_is_no_utf8_does_not_break_the_status)
 	json_decref(j);
 }
 
-/* Heard a second ago; its alarm stood for two more. */
+/* The report from b arrived one second ago, when its alarm had been active for two seconds. */
 TEST(members_say_what_is_true_of_themselves)
 {
 	const struct core_report b = {.heard_us = 2000000,

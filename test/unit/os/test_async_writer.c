@@ -1,4 +1,4 @@
-/* Writes that nobody waits for, to a disk that answers when the test lets it. */
+/* Tests for the asynchronous writer, with a fake disk that the test can stall. */
 #include <pthread.h>
 
 #include "os/async_writer.h"
@@ -11,7 +11,7 @@ struct piece {
 
 struct disk {
 	pthread_mutex_t frozen;
-	unsigned in_order; /* pieces that came as they were numbered */
+	unsigned in_order; /* number of blocks received in sequence */
 };
 
 static void on_write(void *arg, const void *piece, size_t len)

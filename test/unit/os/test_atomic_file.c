@@ -1,5 +1,5 @@
-/* A file is replaced whole or not at all, whatever the disk says. The test stands in for the calls
- * in which a disk is slow or full. */
+/* Tests that a file is replaced atomically despite disk errors. This file overrides write() and
+ * fsync() to simulate a slow or full disk. */
 #include "os/atomic_file.h"
 
 #include <dirent.h>
@@ -18,12 +18,12 @@
 enum { PATH_BYTES = 128 };
 
 static struct disk {
-	size_t room;     /* bytes until it is full */
-	size_t part;     /* that it takes at a time */
-	bool interrupts; /* a signal comes before each write */
+	size_t room;     /* bytes left before writes fail with ENOSPC */
+	size_t part;     /* maximum bytes accepted per write() */
+	bool interrupts; /* fail every other write() with EINTR */
 	bool interrupted;
-	int sync_error; /* of fsync() of a file; 0: none */
-	int dir_error;  /* the same of a directory */
+	int sync_error; /* errno for fsync() of a file, or 0 to succeed */
+	int dir_error;  /* errno for fsync() of a directory, or 0 to succeed */
 } disk;
 
 ssize_t write(int fd, const void *bytes, size_t len)
@@ -51,7 +51,8 @@ int fsync(int fd)
 	return errno == 0 ? 0 : -1;
 }
 
-/* A directory with the file "f", which holds "old". */
+/* Reset the fake disk and create a temporary directory with a file "f" that contains "old". Returns
+ * their paths in dir and path. */
 static void begin(char dir[PATH_BYTES], char path[PATH_BYTES])
 {
 	disk = (struct disk){.room = SIZE_MAX, .part = SIZE_MAX};
@@ -72,7 +73,7 @@ static void assert_content(const char *path, const char *text)
 	assert_int_equal(close(fd), 0);
 }
 
-/* The file is all that there is. */
+/* Remove the file and its directory. Fails the test if any other file was left behind. */
 static void end(const char *dir, const char *path)
 {
 	assert_int_equal(unlink(path), 0);
@@ -133,7 +134,7 @@ TEST(what_cannot_be_synced_gets_no_name)
 	assert_int_equal(durable_replace(path, 0600, "new", 3), ST_IO);
 	assert_int_equal(errno, EIO);
 	assert_content(path, "old");
-	disk.sync_error = EDQUOT; /* some file systems look for room only then */
+	disk.sync_error = EDQUOT; /* some file systems allocate space only on fsync() */
 	assert_int_equal(durable_replace(path, 0600, "new", 3), ST_NO_SPACE);
 	assert_content(path, "old");
 	end(dir, path);
@@ -167,7 +168,7 @@ TEST(a_name_that_cannot_be_had_leaves_nothing_behind)
 	assert_int_equal(rmdir(there), 0);
 	(void)snprintf(there, sizeof there, "%s/d/f", dir);
 	assert_int_equal(durable_replace(there, 0600, "new", 3), ST_NOT_FOUND);
-	/* Nobody may write there, root neither. */
+	/* Not even root can create a file there. */
 	assert_int_equal(durable_replace("/proc/self/fdinfo/f", 0600, "new", 3), ST_NOT_FOUND);
 	assert_non_null(too_long);
 	memset(too_long, 'x', 4999);

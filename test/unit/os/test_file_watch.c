@@ -1,4 +1,4 @@
-/* A file that is written, replaced, removed. */
+/* Tests for detecting that a file was modified, replaced or removed. */
 #include "os/file_watch.h"
 
 #include <stdio.h>
@@ -14,7 +14,8 @@ struct scene {
 	char path[64];
 };
 
-/* A look, and its end. */
+/* Poll the watch once and wait for its asynchronous check to finish. Returns true if the poll
+ * reported a change. */
 static bool look(struct scene *s)
 {
 	const bool changed = file_watch_look(s->watch);
@@ -38,7 +39,8 @@ static void begin(struct scene *s)
 	assert_int_equal(close(mkstemp(s->path)), 0);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
 	assert_int_equal(file_watch_open(&s->loop, s->path, &s->watch), ST_OK);
-	/* Nobody knows what it was when its owner read it. */
+	/* A new watch reports one change, because the file may have changed since the caller read
+	 * it. */
 	assert_false(look(s));
 	assert_false(look(s));
 	assert_true(look(s));
@@ -48,7 +50,7 @@ static void begin(struct scene *s)
 static void end(struct scene *s)
 {
 	(void)file_watch_look(s->watch);
-	file_watch_close(s->watch); /* while it looks */
+	file_watch_close(s->watch); /* close while a poll is in flight */
 	assert_int_equal(uv_run(&s->loop, UV_RUN_DEFAULT), 0);
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 	(void)unlink(s->path);

@@ -43,7 +43,8 @@ TEST(the_lock_has_one_holder_and_ends_with_it)
 	assert_int_equal(rmdir(root), 0);
 }
 
-/* Ask who holds the directory, again and again, until killed. */
+/* Fork a process that queries the holder of dir's lock in a loop until it is killed. Returns its
+ * PID. */
 static pid_t start_asker(const char *dir)
 {
 	const pid_t child = fork();

@@ -1,4 +1,5 @@
-/* A loop in a thread of its own: letters go both ways, and none is forgotten. */
+/* Tests for an event loop on its own thread: messages are delivered in both directions without
+ * loss. */
 #include "os/loop_thread.h"
 
 #include <assert.h>
@@ -17,9 +18,9 @@ struct numbered {
 
 struct pair {
 	struct thread *thread;
-	unsigned sent;  /* by the thread */
-	unsigned heard; /* from it, on the loop of the test */
-	unsigned taken; /* by it */
+	unsigned sent;  /* replies sent by the worker thread */
+	unsigned heard; /* replies received on the test's loop */
+	unsigned taken; /* messages processed by the worker thread */
 	bool closed;
 };
 
@@ -39,7 +40,8 @@ static enum status on_open(void *arg, struct uv_loop_s *loop)
 	return ST_OK;
 }
 
-/* One at a time; each is answered by several. */
+/* Process only the oldest message on the worker thread, and send ten replies. Returns the remaining
+ * messages. */
 static struct letter *on_take(void *arg, struct letter *oldest)
 {
 	struct letter *rest = oldest->next;
@@ -65,7 +67,7 @@ static void on_close(void *arg)
 	p->closed = true;
 }
 
-/* One at a time, as on a busy loop. */
+/* Process only the oldest reply, as a busy loop would. Returns the remaining replies. */
 static struct letter *on_hear(void *arg, struct letter *oldest)
 {
 	struct letter *rest = oldest->next;
@@ -96,7 +98,7 @@ TEST(no_letter_is_forgotten_when_they_are_taken_one_at_a_time)
 	}
 	while (p.heard < LETTERS)
 		(void)uv_run(&loop, UV_RUN_ONCE);
-	/* What was sent before the end is taken. */
+	/* Messages sent before shutdown are still processed. */
 	for (unsigned i = 0; i < 100; i++)
 		post(thread_send_to, p.thread, LETTERS / 10 + i);
 	assert_true(thread_end(p.thread));

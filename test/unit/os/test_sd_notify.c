@@ -11,7 +11,7 @@
 
 enum { TEXT_MAX = 1024 };
 
-/* A service manager: a bound socket in a directory of its own. */
+/* A fake service manager: a Unix datagram socket bound in a temporary directory. */
 struct manager {
 	char dir[64];
 	char path[96];

@@ -6,9 +6,9 @@
 #include "os/startup_loop.h"
 #include "testing.h"
 
-enum { WAIT_MS = 10000 }; /* much more than a busy machine needs */
+enum { WAIT_MS = 10000 }; /* generous even on a loaded machine */
 
-/* What an owner sees, guarded by lock. */
+/* Counts of the callbacks made by the startup loop, protected by lock. */
 struct owner {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
@@ -16,9 +16,9 @@ struct owner {
 	unsigned ticks;
 	unsigned left;
 	unsigned closed;
-	unsigned empty_after; /* looks until nobody is left */
+	unsigned empty_after; /* number of polls until is_empty() returns true */
 	unsigned looks;
-	uv_timer_t handle; /* something that keeps the loop turning */
+	uv_timer_t handle; /* keeps the loop alive */
 	struct uv_loop_s *loop;
 };
 
@@ -160,7 +160,8 @@ TEST(it_can_end_at_any_moment_of_its_beginning)
 		struct owner o;
 		struct side *s = begin(&o, 0);
 
-		/* The moment at which the thread opens; whichever is first, both end. */
+		/* Race shutdown against the thread opening its loop. Either order must terminate
+		 * cleanly. */
 		(void)nanosleep(&nearly, NULL);
 		finish(&o, s);
 		assert_int_equal(o.opened, o.closed);

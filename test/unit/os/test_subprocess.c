@@ -1,4 +1,4 @@
-/* Programs that are run: what they are given, what they may, and that nothing of them stays. */
+/* Tests for subprocesses: input and environment, resource limits, and cleanup. */
 #include "os/subprocess.h"
 
 #include <fcntl.h>
@@ -22,9 +22,9 @@ struct run {
 	enum child_why why;
 	int code;
 	char output[4096];
-	size_t len; /* of all of it */
+	size_t len; /* total output length, before truncation */
 	char lines[4096];
-	bool drops; /* at the first line that it says */
+	bool drops; /* abort the process at its first stdout line */
 };
 
 static void on_line(void *arg, const char *line, size_t len)
@@ -129,7 +129,7 @@ TEST(it_gets_nothing_of_ours_but_what_it_is_given)
 	assert_int_equal(setenv("SECRET", "cookie", 1), 0);
 	run(&r, "env | grep -v -e ^PWD -e ^_ -e ^SHLVL | sort; ls /proc/self/fd | wc -l; pwd",
 	    &(struct child_config){.dir = "/usr"}, "");
-	/* Its three files, and the directory that ls reads. */
+	/* The four descriptors are stdin, stdout, stderr and the directory that ls reads. */
 	assert_string_equal(r.output, "ONLY=this\nPATH=/usr/bin:/bin\n4\n/usr\n");
 }
 
@@ -151,7 +151,8 @@ TEST(large_texts_pass_both_ways)
 	free(input);
 }
 
-/* It ends, whether or not its new parent has looked after it yet. */
+/* Wait until the process with the given decimal PID has exited, whether or not its new parent has
+ * reaped it. */
 static void await_end(const char *pid)
 {
 	char path[64];
@@ -176,7 +177,7 @@ TEST(who_takes_too_long_goes_with_all_that_he_started)
 	run(&r, "sleep 100 & echo $!; sleep 100", &(struct child_config){.time_ms = 200}, "");
 	assert_int_equal(r.why, CHILD_LATE);
 	await_end(r.output);
-	/* What is left running by one that ends in time, too. */
+	/* Descendants are also killed when the process exits before the timeout. */
 	run(&r, "sleep 100 & echo $!", &(struct child_config){0}, "");
 	assert_int_equal(r.why, CHILD_EXITED);
 	await_end(r.output);
@@ -229,7 +230,8 @@ TEST(who_is_dropped_by_his_own_words_says_nothing_more)
 	assert_false(r.ended);
 }
 
-/* What a program wrote into a file when it ended; "": nothing. */
+/* Start a shell script and stop it gracefully. Stores in ret what the script wrote to $file, or ""
+ * if it wrote nothing. */
 static void leave(const char *script, char ret[16])
 {
 	char path[] = "/tmp/erlmcp-child-XXXXXX";
@@ -261,7 +263,8 @@ TEST(who_leaves_may_tidy_up)
 	assert_string_equal(wrote, "");
 }
 
-/* A process that starts a program under a guard, and then gets this signal. */
+/* In a forked process, start a guarded subprocess, write the PID of its background child to pid_fd,
+ * and then raise signo. Does not return. */
 static void be_ended(int tell, int by)
 {
 	struct child_config config = {.lines = true, .only_with_us = by == SIGSTOP};

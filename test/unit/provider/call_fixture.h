@@ -1,5 +1,5 @@
-/* Who asks a provider, and keeps what it is answered. To be included after all that has a member
- * "fail", which is a macro of cmocka. */
+/* Test fixture that calls a provider and captures the result. Include it after all headers that
+ * declare a member named "fail", which cmocka defines as a macro. */
 #ifndef UNIT_PROVIDER_CALL_FIXTURE_H
 #define UNIT_PROVIDER_CALL_FIXTURE_H
 
@@ -9,6 +9,8 @@
 #include "provider/provider.h"
 #include "testing.h"
 
+/* A provider call and the JSON result with which it completed. Zero-initialize it and set call.ops
+ * to &test_call_ops. */
 struct asker {
 	struct call call;
 	char said[256];

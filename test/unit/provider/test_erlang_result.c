@@ -1,4 +1,4 @@
-/* What Erlang functions return, as MCP clients are told. */
+/* Tests for converting the return values of Erlang functions to MCP results. */
 #include "provider/erlang_result.h"
 
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "erlang/term/term.h"
 #include "testing.h"
 
-/* A value in Erlang's notation. */
+/* Parse a term in Erlang syntax. The result is allocated from the arena. */
 static const struct term *value_of(struct arena *a, const char *text)
 {
 	const struct term *list;

@@ -1,4 +1,4 @@
-/* Programs that get arguments as words of their command. */
+/* Tests for substituting tool arguments into a command's argv. */
 #include <signal.h>
 #include <string.h>
 
@@ -9,7 +9,8 @@
 
 #include "call_fixture.h"
 
-/* Make a tool of the command, and call it with these arguments. */
+/* Register command, a JSON argv array, as a tool and call it with the given JSON arguments. Stores
+ * the result in ret. */
 static void call(const char *command, const char *arguments, char ret[256])
 {
 	json_t *words = json_loads(command, 0, NULL);
@@ -88,6 +89,6 @@ int main(void)
 	    cmocka_unit_test(the_program_itself_is_not_chosen_by_its_caller),
 	};
 
-	(void)signal(SIGPIPE, SIG_IGN); /* as a node does: not all of them read */
+	(void)signal(SIGPIPE, SIG_IGN); /* as in a node: some commands do not read stdin */
 	return RUN_TESTS(tests);
 }

@@ -1,9 +1,10 @@
-/* The example of a provider, called as the frontend calls it. */
+/* Tests the example provider by calling it as the gateway does. */
 /* NOLINTNEXTLINE(bugprone-suspicious-include): it has no header */
 #include "../../../examples/provider.c"
 #include "call_fixture.h"
 
-/* What two calls heard: one after no time, and one that is cancelled. */
+/* Start two calls: one with zero delay, which completes, and one that is canceled and gets no
+ * result. */
 TEST(the_example_answers_once_unless_it_is_cancelled)
 {
 	struct asker now = {.call = {.ops = &asker_ops,

@@ -1,7 +1,8 @@
-/* Skills from a folder: what clients find, and which folders are refused. */
+/* Tests for loading skills from a directory: the resulting catalog entries, and rejection of
+ * invalid directories. */
 #include "provider/skills.h"
 
-/* Before cmocka, which has a macro of the name of one of its members. */
+/* Must precede cmocka, whose "fail" macro collides with a struct member. */
 #include "provider/provider.h"
 
 #include <stdio.h>
@@ -50,8 +51,7 @@ static int tear_down(void **state)
 	return system(line); /* NOLINT(cert-env33-c): a name of our own */
 }
 
-/* --- One call ----------------------------------------------------------------------------------
- */
+/* Calling the provider */
 
 static json_t *answered;
 

@@ -73,7 +73,8 @@ static void add_member(struct raft_view *view, uint64_t id, const char *name, bo
 	view->n_voters += voter;
 }
 
-/* A state with ten sessions and a mark; returns its index. */
+/* Replace the core's store with one that holds ten sessions and a digest checkpoint. Returns the
+ * log index of the checkpoint. */
 static uint64_t fill(struct core *c)
 {
 	store_free(c->store);

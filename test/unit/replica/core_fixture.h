@@ -1,4 +1,4 @@
-/* The core of one node among three voters and a learner, which nothing drives but the test. */
+/* Test fixture: the replica core of a single node, driven only by the test. */
 #ifndef UNIT_REPLICA_CORE_FIXTURE_H
 #define UNIT_REPLICA_CORE_FIXTURE_H
 
@@ -7,15 +7,16 @@
 
 enum { SELF = 1, SECOND, THIRD, LEARNER, MS = 1000, SENT_MAX = 16, SENT_BYTES = 16384 };
 
-/* One node of three voters and a learner; nothing runs but what is asked. */
+/* One node's replica core in a cluster of three voters and a learner. It runs only when the test
+ * calls it, and its messages, alarms and resets are captured here. */
 struct one {
 	struct core *core;
-	int64_t now_us; /* moved by the test */
+	int64_t now_us; /* fake clock, advanced by the test */
 	unsigned resets;
 	unsigned alarms;
-	char alarm[ALARM_TEXT_MAX * 2]; /* the last one's text */
-	char ended[ALARM_TEXT_MAX];     /* of the last alarm that was cleared */
-	char why[ALARM_TEXT_MAX];       /* of the last reset */
+	char alarm[ALARM_TEXT_MAX * 2]; /* text of the last alarm raised */
+	char ended[ALARM_TEXT_MAX];     /* text of the last alarm cleared */
+	char why[ALARM_TEXT_MAX];       /* reason for the last reset */
 	struct {
 		char peer[NODE_NAME_MAX];
 		uint8_t bytes[SENT_BYTES];
@@ -24,8 +25,11 @@ struct one {
 	size_t n_sent;
 };
 
-/* A core with a state of ten sessions and a mark; returns the mark's index. */
+/* Initialize the fixture with a core whose store holds ten sessions and a digest checkpoint.
+ * Returns the log index of the checkpoint. Release it with core_fixture_close(). */
 uint64_t open_one(struct one *o);
+
+/* Close and free the fixture's core. Fails the test unless the core closes synchronously. */
 void close_one(struct one *o);
 
 #endif

@@ -8,7 +8,8 @@ enum { SECOND = 1000000 };
 
 static struct course c;
 
-/* Entries of 100 bytes each, ten a second, from second 0 to second n. */
+/* Reset the history and record ten 100-byte entries per second, from time 0 through `seconds`,
+ * starting at index 1000. */
 static void walk(unsigned seconds)
 {
 	memset(&c, 0, sizeof c);

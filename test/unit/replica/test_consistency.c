@@ -1,4 +1,5 @@
-/* Comparing members: what goes over the wire, who is right, and what is named. */
+/* Tests for consistency checks: message encoding, finding the majority state, and reporting
+ * divergence. */
 #include "replica/consistency.h"
 
 #include <string.h>
@@ -12,7 +13,8 @@ enum { MEMBERS = 3, SESSIONS = 40, NUMBER = 7 };
 static const struct session_attrs plain;
 static const char *const names[] = {"erlmcp@a", "erlmcp@b", "erlmcp@c", "erlmcp@d"};
 
-/* As many members with the same sessions; `odd` of them (if any) has one value of its own. */
+/* Create MEMBERS stores with the same sessions and a digest checkpoint. The store at index
+ * `divergent` differs in one key; pass MEMBERS to make all stores equal. */
 static void members_new(struct store *stores[MEMBERS], unsigned odd)
 {
 	const struct command_key key = key_of("k");
@@ -56,7 +58,8 @@ static void sweep(struct scrub *s, const struct store *store)
 		assert_true(s->left < STORE_BUCKETS);
 }
 
-/* What that member would answer, over the wire, into the round. */
+/* Scrub the store, encode and decode the report that member `name` would send, and add it to the
+ * round. */
 static void report(struct audit_round *r, const char *name, const struct store *s)
 {
 	struct scrub found = {0};
@@ -100,7 +103,7 @@ static void tell_objects(struct audit_round *r, const char *name, const struct s
 	buf_close(&b);
 }
 
-/* A round of all members, all voters, before anybody answered. */
+/* Create a consistency check round in which all members are voters and none has reported yet. */
 static struct audit_round *round_new(struct store *const stores[MEMBERS])
 {
 	struct audit_round *r = audit_round_new(NUMBER);
@@ -218,7 +221,7 @@ TEST(nobody_is_condemned_where_no_majority_agrees)
 	struct store *stores[MEMBERS];
 	struct audit_round *r;
 
-	/* Two of three are damaged: the third one is no majority. */
+	/* Two of three members are corrupted, and the third alone is not a majority. */
 	members_new(stores, MEMBERS);
 	flip(stores[0], 3);
 	flip(stores[1], 4);
@@ -240,7 +243,7 @@ TEST(a_member_alone_with_one_that_differs_condemns_nobody)
 	r = round_new(stores);
 	report(r, names[0], stores[0]);
 	report(r, names[1], stores[1]);
-	audit_round_judge(r); /* the third one is silent */
+	audit_round_judge(r); /* the third member has not reported */
 	assert_int_equal(r->nodes[2].outcome, AUDIT_SILENT);
 	assert_int_equal(r->compared, 2);
 	assert_false(r->majority || r->equal);
@@ -343,7 +346,7 @@ TEST(impossible_numbers_are_refused)
 	buf_reset(&b);
 	audit_put_ask_objects(&b, NUMBER, STORE_BUCKETS);
 	assert_int_equal(audit_decode(b.base, b.len, &m), ST_MALFORMED);
-	b.base[1] = AUDIT_TYPES; /* of a later release */
+	b.base[1] = AUDIT_TYPES; /* a message type from a later release */
 	assert_int_equal(audit_decode(b.base, b.len, &m), ST_UNSUPPORTED);
 	b.base[1] = 0;
 	assert_int_equal(audit_decode(b.base, b.len, &m), ST_MALFORMED);

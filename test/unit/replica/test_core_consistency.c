@@ -1,5 +1,5 @@
-/* Comparing members over the wire: who is asked, what counts as an answer, and for how long one is
- * awaited; and a full synchronisation to its end: core_audit.c, core_full.c. */
+/* Tests for consistency checks in the replica core (which members are queried, which reports are
+ * accepted, and timeouts) and for full synchronization. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +12,7 @@ enum { PATIENCE_US = 31000 * MS };
 
 static const char *const peers[] = {"erlmcp@b", "erlmcp@c"};
 
-/* How a comparison or a full synchronisation ended. */
+/* The captured result of a consistency check or a full synchronization. */
 struct ended {
 	unsigned times;
 	enum status st;
@@ -52,7 +52,8 @@ static enum full_action action_of(const struct ended *e, const char *name)
 	return FULL_UNREACHABLE;
 }
 
-/* The mark that waits to be written is applied, and both others are in sight. */
+/* Apply the pending digest checkpoint command and treat both other voters as reachable. Returns the
+ * active round. */
 static struct audit_round *marked(struct one *o)
 {
 	struct requests *all = &o->core->requests;
@@ -81,7 +82,7 @@ static struct audit_round *marked(struct one *o)
 		if (r->nodes[i].self || !r->nodes[i].voter)
 			continue;
 		r->nodes[i].outcome = AUDIT_WAITING;
-		r->nodes[i].raft_id = 0; /* as is said of a peer that nothing is known of */
+		r->nodes[i].raft_id = 0; /* the ID reported for an unknown peer */
 	}
 	return r;
 }
@@ -93,7 +94,8 @@ static struct audit_round *begin(struct one *o, struct ended *e)
 	return marked(o);
 }
 
-/* That peer reports what this node has; change is added to what it says of round, index, digest. */
+/* Offsets that deliver_report() adds to this node's round number, checkpoint index and digest to
+ * build a peer's report. All zeros gives a matching report. */
 struct change {
 	uint64_t round;
 	uint64_t index;
@@ -121,7 +123,8 @@ static enum audit_outcome outcome_of(struct one *o, const char *name)
 	return audit_round_node(o->core->audit.round, name)->outcome;
 }
 
-/* So much time passes, in steps of a millisecond while memory is looked at, then at once. */
+/* Advance the clock by `us` microseconds, but at least 20 ms: first in 1 ms steps so that the scrub
+ * can run, then in one jump. */
 static void pass(struct one *o, int64_t us)
 {
 	const int64_t end = o->now_us + us;
@@ -254,7 +257,7 @@ TEST(who_differs_is_counted_and_told)
 	stop(&o);
 }
 
-/* How many messages of this type went out. */
+/* Return the number of consistency check messages of the given type that the core has sent. */
 static unsigned sent(const struct one *o, enum audit_type type)
 {
 	unsigned n = 0;
@@ -318,7 +321,7 @@ TEST(who_asks_twice_is_answered_once_and_who_asks_what_never_comes_is_forgotten)
 	stop(&o);
 }
 
-/* --- How far the members are --------------------------------------------------------- */
+/* --- Synchronization status ------------------------------------------------------------------ */
 
 TEST(a_node_that_no_majority_confirms_does_not_say_who_is_in_step)
 {
@@ -340,7 +343,7 @@ TEST(a_node_that_no_majority_confirms_does_not_say_who_is_in_step)
 	node.leader = true;
 	sync_figures(&r, &node, &x);
 	assert_string_equal(x.state, "unknown");
-	/* What it fetches it knows. */
+	/* A node knows its own snapshot download progress even without a quorum. */
 	node.sync.fetching = 7;
 	sync_figures(&r, &node, &x);
 	assert_string_equal(x.state, "fetching");
@@ -350,7 +353,7 @@ TEST(a_node_that_no_majority_confirms_does_not_say_who_is_in_step)
 	assert_string_equal(x.state, "silent");
 }
 
-/* --- Full synchronisation ------------------------------------------------------------ */
+/* --- Full synchronization -------------------------------------------------------------------- */
 
 static void begin_full(struct one *o, struct ended *e, uint64_t digest)
 {

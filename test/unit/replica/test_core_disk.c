@@ -1,4 +1,5 @@
-/* The alarm about disk space: on whoever has none, and on the leader that refuses writes. */
+/* Tests for the disk space alarm, which is raised on a node that is out of space and on a leader
+ * that rejects writes. */
 #include <string.h>
 
 #include "core_fixture.h"
@@ -40,7 +41,7 @@ TEST(a_reserve_that_many_writes_used_up_for_a_moment_is_no_alarm)
 		look(&o, 1500, false, true);
 		look(&o, 10, false, false);
 	}
-	/* Snapshots that follow each other closely use up a majority's. */
+	/* Back-to-back snapshots briefly exhaust the reserve on a majority of the members. */
 	for (unsigned i = 0; i < 20; i++) {
 		look(&o, 10, true, true);
 		look(&o, 100, true, true);
@@ -60,7 +61,7 @@ TEST(a_full_majority_is_told_within_a_second_and_instead)
 	assert_int_equal(o.alarms, 1);
 	assert_non_null(strstr(o.alarm, "disk full: a majority of the members"));
 	assert_int_equal(core_disk_space(o.core), CORE_DISK_FULL);
-	/* Somebody else leads: what is left to say is said. */
+	/* Once another node is the leader, the alarm reports only the local shortage. */
 	look(&o, 6000, false, true);
 	assert_int_equal(o.alarms, 2);
 	assert_non_null(strstr(o.alarm, "disk full: this node has no space in reserve"));
@@ -72,7 +73,7 @@ TEST(a_full_majority_is_told_within_a_second_and_instead)
 	close_one(&o);
 }
 
-/* Whoever reads while nothing can be written has used his session all the same. */
+/* A read counts as session activity even while writes are failing. */
 TEST(a_use_that_could_not_be_written_down_is_told_again)
 {
 	const struct session_attrs mortal = {.ttl_ms = 60000};
@@ -87,7 +88,7 @@ TEST(a_use_that_could_not_be_written_down_is_told_again)
 		o.now_us += HOUSEKEEPING_TOUCH_US;
 		core_housekeeping(o.core, o.now_us);
 		assert_int_equal(o.core->housekeeping.n_used, 0);
-		requests_deliver(&o.core->requests); /* nobody leads */
+		requests_deliver(&o.core->requests); /* fails because there is no leader */
 	}
 	close_one(&o);
 }

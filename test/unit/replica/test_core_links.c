@@ -1,4 +1,5 @@
-/* Members' messages end with a checksum: what was changed on the way reaches no room. */
+/* Tests for the checksum that ends each peer message: a message corrupted in transit must be
+ * dropped before any module processes it. */
 #include <stdio.h>
 #include <string.h>
 
@@ -12,16 +13,16 @@ struct message {
 	size_t len;
 };
 
-/* One node of three that expect each other, and what it said. */
+/* One node of a three-node cluster that has not bootstrapped yet, with the messages it has sent. */
 struct side {
 	struct core *core;
 	int64_t now_us;
-	uint64_t randoms; /* given out */
+	uint64_t randoms; /* number of random values generated */
 	struct message sent[MESSAGES_MAX];
-	size_t n;         /* messages sent */
-	unsigned heard;   /* times that a member was heard */
-	unsigned dropped; /* times that a message was called changed */
-	unsigned others;  /* events of any other kind */
+	size_t n;
+	unsigned heard;   /* events that reported a member as reachable */
+	unsigned dropped; /* messages reported as corrupted */
+	unsigned others;  /* events of any other type */
 };
 
 static int64_t now_us(void *arg)
@@ -127,7 +128,8 @@ static void close_side(struct side *s)
 	core_free(s->core);
 }
 
-/* a greets b, which has the link, but has heard nothing yet. */
+/* Create nodes a and b and bring up the link between them. The initial messages from a are captured
+ * in a->sent but not yet delivered to b. */
 static void meet(struct side *a, struct side *b)
 {
 	open_side(a, "erlmcp@a", 1, false);
@@ -198,7 +200,8 @@ TEST(an_intact_message_is_heard)
 	close_side(&b);
 }
 
-/* A leader's answers would rest on more than clocks: nothing shall ever be evidence against it. */
+/* With lease reads, a leader must never be declared dead on the evidence of a liveness connection:
+ * the safety of its reads would then depend on more than clocks. */
 TEST(with_reads_by_lease_no_ends_of_a_life_line_are_told)
 {
 	const struct link_ends ends = {0x10001, 0x20002};

@@ -1,11 +1,13 @@
-/* What a member does about a verdict over its state, and how verdicts are given: core_verdict.c. */
+/* Tests for how consistency check results are distributed, and how a member reacts when its state
+ * has diverged. */
 #include <string.h>
 
 #include "core_fixture.h"
 #include "replica/core_internal.h"
 #include "testing.h"
 
-/* A verdict of these voters; change is added to the digest that this node has there. */
+/* Deliver a consistency check result in which the n members in ids agree on the digest at index.
+ * That digest is this node's own plus digest_delta, so a nonzero delta simulates divergence. */
 static void judge(struct one *o, uint64_t index, uint64_t change, const uint64_t *ids, size_t n)
 {
 	const struct store_mark *mine = store_mark(o->core->store, index);

@@ -29,7 +29,7 @@ TEST(late_heartbeats_stretch_the_timeout_at_once_and_are_forgotten_in_time)
 	failure_detector_init(&p, LOW, HIGH, CUT);
 	now_us = heartbeat(&p, 0, 100, 25 * MS);
 	now_us = heartbeat(&p, now_us, 1, 100 * MS);
-	assert_true(failure_detector_election_us(&p) == LOW); /* one may be an accident */
+	assert_true(failure_detector_election_us(&p) == LOW); /* one outlier is ignored */
 	now_us = heartbeat(&p, now_us, 1, 100 * MS);
 	assert_true(failure_detector_election_us(&p) >= 300 * MS);
 	(void)heartbeat(&p, now_us, 2 * FAILURE_DETECTOR_WINDOW_US / (25 * MS) + 2, 25 * MS);
@@ -56,7 +56,7 @@ TEST(a_cut_teaches_nothing)
 	now_us = heartbeat(&p, now_us, 3, 200 * MS); /* TCP catching up */
 	assert_true(failure_detector_election_us(&p) == LOW);
 	failure_detector_heard(&p, "erlmcp@b", 2,
-	                       now_us + 300 * MS); /* first heartbeat of a new link */
+	                       now_us + 300 * MS); /* first heartbeat on a new link */
 	assert_true(failure_detector_election_us(&p) == LOW);
 }
 

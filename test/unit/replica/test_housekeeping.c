@@ -1,5 +1,5 @@
-/* What a node does to the state unasked, in virtual time: a fake view of consensus, a real store.
- */
+/* Tests for background maintenance of the store. They run in virtual time, with a fake Raft view
+ * and a real store. */
 #include "replica/housekeeping.h"
 
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "testing.h"
 
 enum { SELF = 1, OTHER = 2, THIRD = 3, SECOND_US = 1000000 };
-enum { PROCESS = 100 }; /* the process of member n is PROCESS + n */
+enum { PROCESS = 100 }; /* member n has origin ID ORIGIN_BASE + n */
 
 struct world {
 	struct housekeeping housekeeping;
@@ -20,7 +20,7 @@ struct world {
 	int64_t now_us;
 	uint64_t index;
 	uint64_t seq;
-	uint32_t takes; /* state version that the others take */
+	uint32_t takes; /* highest state version that the peers support */
 	struct store_limits limits;
 };
 
@@ -117,7 +117,8 @@ static bool is_there(struct world *w, unsigned n)
 	return store_get(w->store, &id, &v) == ST_OK;
 }
 
-/* One turn: everything that is wanted is applied at once. Returns how many commands. */
+/* Run one loop iteration, applying every housekeeping command that is due. Returns the number of
+ * commands applied. */
 static unsigned turn(struct world *w)
 {
 	const struct housekeeping_view v = view_of(w);
@@ -145,7 +146,9 @@ static void hear(struct world *w, uint64_t member, uint32_t version)
 	housekeeping_heard(&w->housekeeping, &w->raft, member, &p, w->now_us);
 }
 
-/* So many seconds in steps of a quarter, with these members telling of themselves (0: not). */
+/* Advance virtual time by the given number of seconds, running housekeeping every 250 ms. The
+ * second and third members report their presence once per second, unless their argument is 0.
+ * Returns the number of commands applied. */
 static unsigned pass(struct world *w, unsigned seconds, uint64_t second, uint64_t third)
 {
 	unsigned n = 0;
@@ -252,7 +255,7 @@ TEST(more_than_one_command_can_tell_expires_in_several)
 	world_free(w);
 }
 
-/* Versions after the first are those of made-up releases. */
+/* State versions after the first simulate future releases. */
 TEST(the_state_is_upgraded_when_every_member_knows_the_new_version)
 {
 	struct world *w = world_new();
@@ -263,7 +266,7 @@ TEST(the_state_is_upgraded_when_every_member_knows_the_new_version)
 	hear(w, THIRD, 1);
 	hear(w, OTHER, 2);
 	assert_int_equal(turn(w), 0);
-	/* Its release is replaced; what the other one said is too old by then. */
+	/* The third member is upgraded, but by then the second member's report is stale. */
 	w->now_us += HOUSEKEEPING_FRESH_US + 1;
 	hear(w, THIRD, 2);
 	assert_int_equal(turn(w), 0);
@@ -284,7 +287,7 @@ TEST(the_state_is_upgraded_to_what_all_take_and_no_further)
 	assert_int_equal(turn(w), 1);
 	assert_int_equal(store_version(w->store), 2);
 	hear(w, THIRD, 3);
-	/* The leader itself is held back. */
+	/* The leader itself does not support version 3 yet. */
 	store_take_up_to(w->store, 2);
 	assert_int_equal(turn(w), 0);
 	store_take_up_to(w->store, 3);
@@ -317,7 +320,7 @@ static struct world *new_cluster(void)
 	return w;
 }
 
-/* Members tell of themselves as soon as they know their leader, which is before anything of its
+/* Members report their presence as soon as they know the leader, which is before any entry of its
  * term is committed. */
 TEST(a_new_cluster_has_a_version_as_soon_as_its_members_have_spoken)
 {
@@ -348,7 +351,7 @@ TEST(the_logs_time_is_written_down_while_nothing_else_is)
 {
 	struct world *w = world_new();
 
-	/* Where nothing expires, nobody needs it. */
+	/* The log clock is not recorded while no session can expire. */
 	assert_int_equal(pass(w, 60, PROCESS + OTHER, PROCESS + THIRD), 0);
 	session(w, 1, 3600000);
 	assert_int_equal(pass(w, 60, PROCESS + OTHER, PROCESS + THIRD),
@@ -357,7 +360,8 @@ TEST(the_logs_time_is_written_down_while_nothing_else_is)
 	world_free(w);
 }
 
-/* Otherwise nothing would ever end where each leader goes within ten seconds. */
+/* A new leader must record the log clock early. Otherwise sessions would never expire if every
+ * leader lasted less than ten seconds. */
 TEST(leaders_that_change_often_lose_half_of_the_time_at_most)
 {
 	struct world *w = world_new();
@@ -378,7 +382,7 @@ TEST(the_leader_is_told_once_a_second_and_a_new_one_at_once)
 	struct world *w = world_new();
 	struct housekeeping_view v = view_of(w);
 
-	assert_false(housekeeping_tells(&w->housekeeping, &v)); /* it leads itself */
+	assert_false(housekeeping_tells(&w->housekeeping, &v)); /* this node is the leader */
 	w->raft.role = ROLE_FOLLOWER;
 	w->raft.leader_id = OTHER;
 	assert_true(housekeeping_tells(&w->housekeeping, &v));

@@ -1,4 +1,4 @@
-/* Who watches the state, and who follows its event streams through messages. */
+/* Tests for state watches and for event stream subscriptions over IPC. */
 #include "replica/ipc.h"
 
 #include <stdlib.h>
@@ -8,9 +8,9 @@
 #include "testing.h"
 
 struct heard {
-	struct one *one; /* unless NULL, a reply takes its time there */
+	struct one *one; /* if not NULL, each reply advances this node's clock by 10 ms */
 	unsigned n;
-	enum port_outcome outcome; /* of the last reply */
+	enum port_outcome outcome; /* outcome of the last reply */
 	enum status st;
 };
 
@@ -73,7 +73,7 @@ TEST(readers_who_come_together_are_told_a_slice_of_time_at_a_time)
 		r->confirm = true;
 		port_take(p, r);
 	}
-	/* As if a majority had confirmed all of their reads at once. */
+	/* Simulate a quorum confirming all four reads at once. */
 	QUEUE_EACH (pos, after, &o.core->requests.done)
 		CONTAINER_OF(pos, struct request, link)->st = ST_OK;
 	for (unsigned i = 1; i <= 4; i++) {
@@ -86,7 +86,7 @@ TEST(readers_who_come_together_are_told_a_slice_of_time_at_a_time)
 	state_free(s);
 }
 
-/* --- Who watches -------------------------------------------------------------------------- */
+/* --- Watches --------------------------------------------------------------------------------- */
 
 struct slow {
 	struct watch watch;

@@ -19,7 +19,7 @@ TEST(asks_are_confirmed_only_by_a_round_they_joined)
 	assert_null(serve_confirmed(&s, 3, 4));
 	assert_ptr_equal(serve_confirmed(&s, 3, 5), early);
 	serve_drop(&s, early);
-	/* The round was opened before this one came in, so it proves nothing about it. */
+	/* Round 5 started before the late request arrived, so it cannot confirm that request. */
 	assert_null(serve_confirmed(&s, 3, 5));
 	serve_join_round(&s, 6);
 	assert_ptr_equal(serve_confirmed(&s, 3, 6), late);

@@ -1,11 +1,12 @@
-/* The time that the log carries, read by leaders one after the other. */
+/* Tests for the log clock (the time carried in the Raft log) across leader changes. */
 #include "replica/log_clock.h"
 
 #include "testing.h"
 
 enum { MS = 1000, SECOND = 1000 * MS };
 
-/* So long in steps of a heartbeat. Returns the log's time. */
+/* Act as leader for duration_us, reading the clock at every 25 ms heartbeat. Advances *now_us and
+ * returns the final log time in milliseconds. */
 static int64_t lead(struct log_clock *k, int64_t state_ms, int64_t *now_us, int64_t us)
 {
 	int64_t time_ms = 0;
@@ -26,7 +27,7 @@ TEST(a_leader_goes_on_from_where_the_state_is)
 	now_us += 3600 * (int64_t)SECOND;
 	assert_true(log_clock_read(&k, false, 5000, now_us) == 5000);
 	assert_true(lead(&k, 5000, &now_us, 10 * SECOND) == 15000);
-	/* Others led meanwhile, and further than this node had been. */
+	/* Other leaders have since advanced the log time beyond this node's last reading. */
 	assert_true(log_clock_read(&k, false, 60000, now_us) == 60000);
 	assert_true(lead(&k, 60000, &now_us, SECOND) == 61000);
 }
@@ -58,13 +59,14 @@ TEST(time_in_which_the_process_did_not_run_does_not_count)
 	int64_t now_us = SECOND;
 
 	assert_true(lead(&k, 1000, &now_us, SECOND) == 2000);
-	now_us += 8 * 3600 * (int64_t)SECOND; /* the machine slept */
+	now_us += 8 * 3600 * (int64_t)SECOND; /* the machine was suspended */
 	assert_true(log_clock_read(&k, true, 2000, now_us) == 2000 + LOG_CLOCK_STEP_US / MS);
-	now_us -= SECOND; /* no clock should, and this one does not care */
+	now_us -= SECOND; /* a backward clock step is ignored */
 	assert_true(log_clock_read(&k, true, 2000, now_us) == 2000 + LOG_CLOCK_STEP_US / MS);
 }
 
-/* A majority's disks are full or hang: it leads, and nobody's use of a session is written down. */
+/* If the disks of a majority are full or stalled, the leader stays in office but cannot commit
+ * session activity, so the clock must pause. */
 TEST(it_waits_while_nothing_is_written)
 {
 	struct log_clock k = {0};

@@ -4,7 +4,8 @@
 #include "replica/report.h"
 #include "testing.h"
 
-/* A member in trouble: more alarms than are told in full. */
+/* Build a member report with more active alarms than the REPORT_ALARMS_MAX that it can describe in
+ * full. */
 static struct member_report troubled(void)
 {
 	struct member_report r = {.software = "1.2.3",

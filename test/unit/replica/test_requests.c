@@ -200,7 +200,7 @@ TEST(reads_that_are_asked_again_keep_their_order)
 		if (i % 2 == 1)
 			assert_non_null(requests_open_batch(&r, &raft, i));
 	}
-	requests_review(&r, &raft, 1 + REQUEST_RETRY_US); /* only the first batch is late */
+	requests_review(&r, &raft, 1 + REQUEST_RETRY_US); /* only the first batch is overdue */
 	pos = r.waiting.next;
 	for (size_t i = 0; i < 5; i++, pos = pos->next)
 		assert_ptr_equal(pos, &reads[i]->link);

@@ -1,4 +1,5 @@
-/* The typed state: the order of appends, and what becomes of calls when a node cannot serve. */
+/* Tests for the typed state API: the ordering of appends, and how calls fail when the node is
+ * unavailable. */
 #include "replica/state.h"
 
 #include <stdio.h>
@@ -8,7 +9,7 @@
 #include "core_fixture.h"
 #include "testing.h"
 
-/* What was told, in its order. */
+/* The one-letter names of the completed calls, in completion order. */
 static char told[64];
 
 struct named {
@@ -53,7 +54,7 @@ TEST(an_append_waits_for_those_before_it_to_the_same_stream_only)
 	append(s, &calls[3], 'x', 2);
 	assert_int_equal(core_pending(o.core), 2);
 	assert_string_equal(told, "");
-	/* This node belongs to no cluster yet: all are refused, none is forgotten. */
+	/* This node has not joined a cluster yet, so every call must complete with an error. */
 	requests_deliver(&o.core->requests);
 	assert_string_equal(told, "axbc");
 	for (unsigned i = 0; i < 4; i++)
@@ -82,11 +83,11 @@ TEST(a_malformed_command_is_refused_with_the_reason)
 	state_free(s);
 }
 
-/* --- From another thread ------------------------------------------------------------------ */
+/* --- Calls from another thread --------------------------------------------------------------- */
 
 enum { TEXT = 16 << 20, MANY = 64 };
 
-/* What is on its way, and not answered. */
+/* Calls that have been sent and are awaiting a reply. */
 struct sent {
 	struct state_call *calls[MANY];
 	unsigned n;
@@ -136,7 +137,8 @@ TEST(texts_that_wait_take_bounded_memory)
 		assert_true(calls[i].st == ST_AGAIN || calls[i].st == ST_BUSY);
 	}
 	assert_in_range(taken, 2, MANY / 2);
-	/* Each that fails lets the next one go; when all are answered there is room again. */
+	/* Each failed call releases the next one. Once all have completed, new calls are accepted
+	 * again. */
 	while (sent.n > 0) {
 		told[0] = '\0';
 		state_told(sent.calls[--sent.n], ST_NO_LEADER, NULL, 0);

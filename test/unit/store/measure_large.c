@@ -1,5 +1,7 @@
-/* What large texts cost whoever else waits for the loop: the longest single step of each kind, in
- * milliseconds. A program, not a test: measure_large [SESSIONS], each of which is full. */
+/* Benchmark of how long blob operations block the event loop. Prints the longest single step of
+ * each operation, in milliseconds. Every session is filled to capacity.
+ *
+ * Usage: measure_large [SESSIONS] */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +14,7 @@
 
 enum { SESSIONS = 10, TEXT = 15 * 1024 * 1024, KEYS = 2 };
 
-/* The longest of many steps. */
+/* Maximum and total duration of the steps of one operation. */
 struct longest {
 	const char *what;
 	double ms;
@@ -149,7 +151,7 @@ static void touch(unsigned sessions)
 	tell(&l);
 }
 
-/* Take an image, and put it together again chunk by chunk. */
+/* Measure encoding a snapshot and loading it again, chunk by chunk. */
 static void images(unsigned sessions)
 {
 	struct longest takes = {.what = "take an image, a step"};

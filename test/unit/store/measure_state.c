@@ -1,5 +1,7 @@
-/* What the state costs with many sessions: memory, time to apply, to take an image, to load it.
- * A program, not a test: measure_state [SESSIONS]. */
+/* Benchmark of a store with many sessions: memory use, and the time to apply commands and to take
+ * and load a snapshot.
+ *
+ * Usage: measure_state [SESSIONS] */
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +20,7 @@ enum { SESSIONS = 1000000, INFO = 64, VALUE = 256, SAMPLES = 200000, COMMAND_ROO
 static struct prng ids = {1};
 static uint64_t last_seq;
 
-/* This process's own time: what others do meanwhile does not count. */
+/* Return this process's CPU time in seconds, which excludes time used by other processes. */
 static double now(void)
 {
 	struct timespec t;
@@ -58,7 +60,7 @@ static struct session_id next_id(void)
 	return id;
 }
 
-/* Apply what is in command. */
+/* Apply the encoded command at the next log index. Exits on failure. */
 static void apply(struct store *s, const struct buf *command, struct buf *result)
 {
 	buf_reset(result);
@@ -146,7 +148,7 @@ static double touch_some(struct store *s, size_t n, const struct session_id *all
 	return now() - start;
 }
 
-/* Take a whole image into chunks[]. */
+/* Encode a complete snapshot into chunks[], copy its manifest to *ret and print the timings. */
 static void take(struct store *s, struct buf *chunks, struct manifest *ret)
 {
 	double longest = 0;

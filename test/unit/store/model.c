@@ -36,7 +36,8 @@ static size_t count(const struct model *m)
 	return n;
 }
 
-/* Principal 0 is nobody, who may have any number. */
+/* Return true if the principal has reached its session limit. Principal 0 is anonymous and has no
+ * limit. */
 static bool has_all(const struct model *m, unsigned principal)
 {
 	size_t n = 0;
@@ -61,7 +62,6 @@ struct command_head model_head(struct model *m)
 	return h;
 }
 
-/* Now and then a command comes with guards that hold, or do not. */
 void model_guard(struct model *m, const struct model_session *x, struct command_head *h)
 {
 	if (model_pick(m, 4) == 0) {
@@ -78,7 +78,6 @@ void model_guard(struct model *m, const struct model_session *x, struct command_
 	}
 }
 
-/* Whether the guards hold; else ret says which one does not. */
 bool model_guarded(const struct model_session *x, const struct command_head *h,
                    struct store_answer *ret)
 {
@@ -145,7 +144,8 @@ static void step_create(struct model *m, struct buf *b, unsigned i, struct store
 	}
 }
 
-/* The key of a put or unset, with an expectation or not; whether it holds. */
+/* Build the key of a put or unset in *ret, randomly with an expected revision. Returns false if
+ * that revision check will fail. */
 static bool key_of(struct model *m, const struct model_key *k, unsigned number,
                    struct command_key *ret)
 {
@@ -276,7 +276,7 @@ static void step_expire(struct model *m, struct buf *b, unsigned i, struct store
 
 	for (; i < MODEL_SESSIONS; i += 1 + (unsigned)model_pick(m, 2)) {
 		struct model_session *x = &m->sessions[i];
-		/* What the proposer saw may be of the past. */
+		/* The proposer's view of the session may be stale. */
 		bool seen = model_pick(m, 4) != 0;
 
 		list[n].id = model_id(i);
@@ -338,7 +338,7 @@ void model_step(struct model *m, struct buf *b, struct store_answer *ret)
 
 	m->index++;
 	memset(ret, 0, sizeof *ret);
-	/* The command is that of a leader who is behind; or some minutes have passed. */
+	/* Occasionally simulate a leader whose log clock lags, or let several minutes pass. */
 	m->late = model_pick(m, 8) == 0;
 	if (!m->late && model_pick(m, 100) == 0)
 		m->now_ms += (int64_t)model_pick(m, 2 * (uint64_t)RETRY_ID_MS);
@@ -347,7 +347,7 @@ void model_step(struct model *m, struct buf *b, struct store_answer *ret)
 	else
 		model_any_step(m, b, MODEL_SESSIONS, ret);
 	if (command_type_of(b->base) == COMMAND_MARK)
-		m->now_ms = time_ms; /* it notes the state as it was */
+		m->now_ms = time_ms; /* a digest checkpoint does not advance the clock */
 	else if (m->late)
 		command_stamp_time(b->base, (int64_t)model_pick(m, (uint64_t)m->now_ms),
 		                   m->wall_ms);

@@ -15,13 +15,13 @@ enum {
 	MODEL_SESSIONS = 60,
 	MODEL_KEYS = 4,
 	MODEL_TEXT = 24,
-	MODEL_STREAMS = 3,  /* of a session, numbered from 0 */
-	MODEL_EVENTS = 10,  /* at most kept of one */
-	MODEL_UPLOADS = 4,  /* ids of large texts on their way */
-	MODEL_KNOWN = 4096, /* commands with a name, in one run */
+	MODEL_STREAMS = 3,  /* streams per session, numbered from 0 */
+	MODEL_EVENTS = 10,  /* maximum events retained per stream */
+	MODEL_UPLOADS = 4,  /* distinct upload IDs */
+	MODEL_KNOWN = 4096, /* maximum commands with a retry key per run */
 };
 
-/* Some bytes, all alike; of more than MODEL_TEXT only the first ones are here. */
+/* A value of len identical bytes. Only the first MODEL_VALUE_BYTES are stored. */
 struct model_text {
 	size_t len;
 	uint8_t bytes[MODEL_TEXT];
@@ -43,65 +43,68 @@ struct model_stream {
 	bool there;
 	uint64_t next;
 	size_t n;
-	struct model_event events[MODEL_EVENTS]; /* the oldest first */
+	struct model_event events[MODEL_EVENTS]; /* oldest first */
 };
 
+/* The expected state of one session. The other fields are valid only if exists is set. */
 struct model_session {
 	bool there;
-	uint64_t born; /* index of its create */
+	uint64_t born; /* log index of the create command */
 	int64_t created_ms;
 	int64_t active_ms;
 	uint64_t epoch;
 	uint64_t revision;
 	uint64_t owner;
 	uint64_t ttl_ms;
-	unsigned principal; /* which of model_principals */
+	unsigned principal; /* index into model_principals */
 	struct model_key keys[MODEL_KEYS];
 	struct model_stream streams[MODEL_STREAMS];
-	uint64_t begin; /* numbers of closed streams went so far */
+	uint64_t begin; /* highest event number of any closed stream */
 };
 
-/* A text that comes in parts. */
+/* A blob that is being uploaded in parts. */
 struct model_upload {
 	bool there;
 	int64_t active_ms;
 	uint64_t revision;
 	struct model_text text;
-	unsigned parts; /* a bit for each that is there */
+	unsigned parts; /* bitmask of the parts received */
 };
 
-/* How a client names a command: a number, some bytes, or not at all. */
+/* The key by which the store recognizes a client's retry: a sequence number or a request ID. All
+ * zero if the command has neither. */
 struct model_name {
 	uint64_t sequence;
 	uint8_t request_id[CREATE_ID_BYTES];
 	size_t request_id_len;
 };
 
-/* A command that had a name, and what is remembered of it. */
+/* A past command that had a retry key, and the result that the store should have cached for it. */
 struct model_known {
-	uint64_t draw; /* what chance made it of: the same again is a retry */
+	uint64_t draw; /* PRNG state that generated the command; reused to retry it */
 	struct model_name name;
-	struct session_id id;      /* whose it is; */
-	enum command_type creates; /* of a create, whose id is its own, its type */
-	uint64_t born;             /* known by number, to this life of the id; 0: by name */
-	uint64_t body;             /* sum of what it asked for */
+	struct session_id id;      /* target session */
+	enum command_type creates; /* command type for a create (id is then ignored), else 0 */
+	uint64_t born;             /* session's create_index if tracked by sequence number, else 0 */
+	uint64_t body;             /* checksum of the command body */
 	int64_t time_ms;
-	bool kept; /* else it is forgotten at once */
+	bool kept; /* false if the store does not cache this result */
 	struct store_answer answer;
 };
 
+/* The expected contents of the store, and the state of the random command generator. */
 struct model {
 	struct prng prng;
-	uint64_t index; /* of the last command */
+	uint64_t index; /* log index of the last command */
 	uint64_t seq;
-	int64_t now_ms;  /* the log's time */
-	int64_t wall_ms; /* the leader's clock */
-	bool late;       /* the next command does not bring the time forward */
+	int64_t now_ms;  /* log clock */
+	int64_t wall_ms; /* leader's wall clock */
+	bool late;       /* the next command does not advance the log clock */
 	size_t sessions_max;
-	size_t principal_sessions_max; /* 0: as many as there are */
-	struct model_name name;        /* of the next command */
+	size_t principal_sessions_max; /* 0 means unlimited */
+	struct model_name name;        /* retry key for the next command */
 	size_t n_known;
-	struct model_known known[MODEL_KNOWN]; /* in their order */
+	struct model_known known[MODEL_KNOWN]; /* oldest first */
 	struct model_session sessions[MODEL_SESSIONS];
 	struct model_upload uploads[MODEL_UPLOADS];
 };
@@ -112,41 +115,63 @@ extern const char *const model_principals[3];
  */
 struct session_id model_id(unsigned i);
 
-/* For the files of the model: chance, the head of the next command, guards that hold or do not,
- * and whether they do. A session was changed; it was used. */
+/* Return a pseudorandom number in [0, n). */
 uint64_t model_pick(struct model *m, uint64_t n);
+
+/* Build the header of the next command. Advances the model's log clock unless m->lagging is set. */
 struct command_head model_head(struct model *m);
+
+/* Randomly add epoch and principal guards to *h, which may or may not match session x. */
 void model_guard(struct model *m, const struct model_session *x, struct command_head *h);
+
+/* Return true if session x exists and satisfies the guards in *h. Otherwise set the expected error
+ * in *ret, whose result must be RESULT_OK on entry. */
 bool model_guarded(const struct model_session *x, const struct command_head *h,
                    struct store_answer *ret);
+
+/* Set the revision of session x to the current log index, and copy its revision and epoch to
+ * *ret. */
 void model_changed(const struct model *m, struct model_session *x, struct store_answer *ret);
+
+/* Advance the last-activity time of session x to the command's timestamp. */
 void model_used(struct model_session *x, const struct command_head *h);
 
-/* model_objects.c: one step, and the comparison. i: a session. */
+/* Encode a random event stream command into b, for session i or one of the first three sessions.
+ * Updates the model and stores the expected result in *ret. */
 void model_objects_step(struct model *m, struct buf *b, unsigned i, struct store_answer *ret);
+
+/* Fail the test if the store's event streams differ from the model's. */
 void model_objects_compare(const struct model *m, const struct store *s);
 
-/* model_upload.c: one step about uploads alone. Another command may have its text from one: *h
- * names it then, and *text is what it has. False: it is not complete, and *ret says so. */
+/* Encode a random command that adds a part to, deletes or expires an upload into b. Updates the
+ * model and stores the expected result in *ret. */
 void model_upload_step(struct model *m, struct buf *b, struct store_answer *ret);
+
+/* Randomly make the next command take its value from an upload: reference the upload in *h, copy
+ * its content to *value and remove it from the model. Returns false, with the expected error in
+ * *ret, if that upload is missing or incomplete. */
 bool model_upload_take(struct model *m, struct command_head *h, struct model_text *text,
                        struct store_answer *ret);
+
+/* Fail the test if the number or total size of the store's uploads differs from the model's. */
 void model_upload_compare(const struct model *m, const struct store *s);
 
-/* A cmocka failure where a text is another one. */
+/* Fail the test unless the len bytes at bytes equal the expected value. */
 void model_assert_text(const struct model_text *want, const uint8_t *bytes, size_t len);
 
-/* model_retry.c: one step whose command has a name, new or used. */
+/* Encode a random command with a new or previously used retry key into b. Updates the model and
+ * stores the expected result in *ret. */
 void model_named_step(struct model *m, struct buf *b, struct store_answer *ret);
 
-/* One step of any kind, about one of the first n ids. */
+/* Encode a random command of any type into b, choosing its session among the first n. Updates the
+ * model and stores the expected result in *ret. */
 void model_any_step(struct model *m, struct buf *b, unsigned n, struct store_answer *ret);
 
-/* One random command into b; the model follows, and *ret is what the store must answer, id
- * excepted. */
+/* Encode the next random command into b and apply it to the model. *ret receives the result that
+ * the store must return, except for its id field. */
 void model_step(struct model *m, struct buf *b, struct store_answer *ret);
 
-/* A cmocka failure where the store is not as the model. */
+/* Fail the test if the store's contents differ from the model's. */
 void model_compare(const struct model *m, const struct store *s);
 
 #endif

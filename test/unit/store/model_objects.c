@@ -5,7 +5,7 @@
 #include "store/objects.h"
 #include "testing.h"
 
-/* --- Texts --------------------------------------------------------------------------- */
+/* --- Values ---------------------------------------------------------------------------------- */
 
 static struct model_text text_of(struct model *m)
 {
@@ -113,7 +113,7 @@ void model_objects_step(struct model *m, struct buf *b, unsigned i, struct store
 	of_sessions[model_pick(m, sizeof of_sessions / sizeof of_sessions[0])](m, b, i, ret);
 }
 
-/* --- Comparing ----------------------------------------------------------------------- */
+/* --- Comparison with the store --------------------------------------------------------------- */
 
 struct replay {
 	const struct model_stream *stream;
@@ -150,7 +150,7 @@ static void compare_stream(const struct model_stream *want, unsigned number,
 	assert_int_equal(r.at, want->n);
 	if (view.first < 2)
 		return;
-	/* Who asks for what is gone is told so. */
+	/* Replaying from a trimmed event fails and reports the first retained event. */
 	assert_int_equal(streams_replay(streams, number, view.first - 2, compare_event, &r, &first),
 	                 ST_NOT_FOUND);
 	assert_true(first == view.first);

@@ -1,4 +1,5 @@
-/* The model of retries: which commands a client sent before, and what it is told. */
+/* Reference model of retry deduplication: which commands a client has already sent, and which
+ * result a retry receives. */
 #include <string.h>
 
 #include "model.h"
@@ -6,13 +7,13 @@
 #include "testing.h"
 
 enum {
-	FEW = 6,       /* ids that get all the commands with names: so that some are too old */
-	BACK = 40,     /* a used name is one of so many */
-	NUMBERS = 48,  /* a sequence is one of so many around the newest */
-	A_NUMBER = 12, /* so many steps bring it one further */
+	FEW = 6,       /* few enough that some sequence numbers fall out of the window */
+	BACK = 40,     /* a reused key comes from this many recent commands */
+	NUMBERS = 48,  /* width of the range of random sequence numbers */
+	A_NUMBER = 12, /* steps after which that range advances by one */
 };
 
-/* What a step may change. */
+/* A copy of the parts of the model that a step can modify, for rollback. */
 struct before {
 	struct model_session sessions[MODEL_SESSIONS];
 	struct model_upload uploads[MODEL_UPLOADS];
@@ -28,7 +29,7 @@ static void save(const struct model *m, struct before *ret)
 	ret->principal_sessions_max = m->principal_sessions_max;
 }
 
-/* The step did not happen; but an upload that it named is gone. */
+/* Roll back a step. An upload that the command referenced stays consumed. */
 static void undo(struct model *m, const struct before *was, const struct command *cmd)
 {
 	if (cmd->head.upload == NULL)
@@ -38,9 +39,9 @@ static void undo(struct model *m, const struct before *was, const struct command
 	m->principal_sessions_max = was->principal_sessions_max;
 }
 
-/* What is under an id. */
+/* The session that a command's ID refers to. */
 struct owner {
-	uint64_t born; /* 0: nothing */
+	uint64_t born; /* 0 if the session does not exist */
 	const char *principal;
 };
 
@@ -72,7 +73,7 @@ static bool creates(const struct command *cmd)
 	return cmd->type == COMMAND_CREATE;
 }
 
-/* Parts know themselves again: a name means nothing. */
+/* Return true for upload commands. They are idempotent, so their retry key is ignored. */
 static bool uploads(const struct command *cmd)
 {
 	return cmd->type == COMMAND_UPLOAD || cmd->type == COMMAND_UPLOAD_DELETE;
@@ -83,7 +84,8 @@ static bool deletes(const struct command *cmd)
 	return cmd->type == COMMAND_DELETE;
 }
 
-/* Everything that it asks for; of a create only for whom. */
+/* Return the checksum used to detect reuse of a retry key. It covers the whole command body, or
+ * only the principal for a create. */
 static uint64_t body_of(const struct command *cmd)
 {
 	if (cmd->type == COMMAND_CREATE)
@@ -97,8 +99,8 @@ static bool same_name(const struct model_name *a, const struct model_name *b)
 	       memcmp(a->request_id, b->request_id, a->request_id_len) == 0;
 }
 
-/* The newest command that was remembered under this name, by this life of the id or by name; NULL:
- * none. */
+/* Return the newest cached request with the same retry key, target and create_index as *query, or
+ * NULL if there is none. */
 static const struct model_known *find(const struct model *m, const struct model_known *like)
 {
 	for (size_t i = m->n_known; i > 0; i--) {
@@ -131,7 +133,8 @@ static void told(const struct model_known *first, uint64_t body, struct store_an
 		*ret = (struct store_answer){.result = RESULT_REUSED};
 }
 
-/* Whether it is answered without being carried out. now: the command; owner: what was there. */
+/* Return true if the store replies to cmd without executing it, and put that reply in *ret. request
+ * describes cmd, and target is its session before the step. */
 static bool answered(const struct model *m, const struct command *cmd,
                      const struct model_known *now, const struct owner *owner,
                      struct store_answer *ret)
@@ -169,7 +172,8 @@ static bool answered(const struct model *m, const struct command *cmd,
 	return true;
 }
 
-/* A name that was used, maybe with another command; or one that maybe was not. */
+/* Choose a retry key and seed: either those of a recent command, which may now generate a different
+ * command, or random ones, which may collide with an earlier key. */
 static void choose(struct model *m, struct model_known *ret)
 {
 	const uint64_t number = m->index / A_NUMBER + 1 + model_pick(m, NUMBERS);
@@ -191,7 +195,7 @@ static void choose(struct model *m, struct model_known *ret)
 	}
 }
 
-/* How it goes on from here: what was new is remembered, unless it was refused for good. */
+/* Record the result of an executed command, and whether the store caches it for retries. */
 static void remember(struct model *m, const struct command *cmd, struct model_known *now,
                      const struct store_answer *answer)
 {

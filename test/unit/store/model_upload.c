@@ -1,10 +1,10 @@
-/* The model of large texts on their way. */
+/* Reference model of blob uploads in progress. */
 #include <string.h>
 
 #include "model.h"
 #include "testing.h"
 
-enum { PARTS = 2 }; /* of the longest text here */
+enum { PARTS = 2 }; /* parts in the largest modeled blob */
 
 static struct session_id id_of(unsigned at)
 {
@@ -128,7 +128,7 @@ void model_upload_step(struct model *m, struct buf *b, struct store_answer *ret)
 bool model_upload_take(struct model *m, struct command_head *h, struct model_text *text,
                        struct store_answer *ret)
 {
-	static struct session_id id; /* until the command is written */
+	static struct session_id id; /* static: must stay valid until the command is encoded */
 	const unsigned at = (unsigned)model_pick(m, MODEL_UPLOADS);
 	struct model_upload *u = &m->uploads[at];
 

@@ -1,4 +1,4 @@
-/* Backups: whole, cut short, damaged, foreign. */
+/* Tests for restoring backups: intact, truncated, corrupted and in an unknown format. */
 #include "store/archive.h"
 
 #include <stdlib.h>
@@ -50,7 +50,8 @@ static void back_up(struct store *s, struct buf *b)
 	assert_int_equal(archive_write(s, &head, b), ST_OK);
 }
 
-/* Refused, and the store is as new. */
+/* Assert that restoring these bytes fails with the expected status and leaves the store empty.
+ * Returns the error details. */
 static struct fault refused(const uint8_t *bytes, size_t len, enum status expected)
 {
 	struct fault fault = {ST_OK, 0, NULL};

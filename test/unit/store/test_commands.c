@@ -1,4 +1,4 @@
-/* Commands one by one: each outcome has its name. */
+/* Tests for individual store commands and their result codes. */
 #include <stdio.h>
 #include <string.h>
 
@@ -13,7 +13,7 @@ static const struct session_attrs plain;
 
 TEST(a_new_store_takes_nothing_until_its_members_agree_on_a_version)
 {
-	const uint32_t next = STATE_VERSION_FIRST + 1; /* of a made-up release */
+	const uint32_t next = STATE_VERSION_FIRST + 1; /* simulates a future release */
 	const struct command_key key = key_of("k");
 	struct command_head h = head_at(1);
 	uint64_t index;
@@ -25,10 +25,10 @@ TEST(a_new_store_takes_nothing_until_its_members_agree_on_a_version)
 	assert_null(store_mark_last(s));
 	assert_int_equal(upgrade(s, STATE_VERSION_NONE).result, RESULT_UNSUPPORTED);
 	assert_int_equal(store_beyond(s), 0);
-	/* From the first version on they are understood, the same one too. */
+	/* Once a version is set, commands are accepted, including the one rejected above. */
 	assert_int_equal(upgrade(s, STATE_VERSION_FIRST).result, RESULT_OK);
 	assert_int_equal(create_head(s, &h, 1, &plain).result, RESULT_OK);
-	/* What a release does not take it knows of, and stays what it was. */
+	/* An unsupported version is recorded, but the store keeps its current version. */
 	assert_int_equal(upgrade(s, next).result, RESULT_UNSUPPORTED);
 	assert_int_equal(store_beyond(s), next);
 	assert_int_equal(store_version(s), STATE_VERSION_FIRST);
@@ -42,7 +42,7 @@ TEST(a_new_store_takes_nothing_until_its_members_agree_on_a_version)
 	assert_int_equal(store_version(s), next);
 	assert_int_equal(put(s, 1, &key).result, RESULT_OK);
 	assert_true(store_index(s) == index + 2);
-	/* It is never taken back. */
+	/* The version is never downgraded. */
 	assert_true(upgrade(s, STATE_VERSION_FIRST).detail == next);
 	store_free(s);
 }
@@ -65,7 +65,7 @@ TEST(compare_and_set_takes_the_expected_revision_only)
 	key.expected = answer.revision;
 	answer = put(s, 1, &key);
 	assert_int_equal(answer.result, RESULT_OK);
-	/* The one before is gone; what there is is told. */
+	/* The expected revision is now stale, and the conflict reports the current one. */
 	assert_true(put(s, 1, &key).detail == answer.revision);
 	assert_int_equal(unset(s, 1, &key).result, RESULT_CONFLICT);
 	key.expected = 0;
@@ -96,9 +96,9 @@ TEST(a_claim_makes_the_epochs_before_it_stale)
 	assert_int_equal(answer.result, RESULT_OK);
 	assert_true(answer.epoch > h.epoch);
 	epoch = answer.epoch;
-	/* The same claim once more is the same claim. */
+	/* Repeating the same claim is idempotent. */
 	assert_true(claim(s, &h, 1, 44).epoch == epoch);
-	/* Another node, which saw the epoch before, is told. */
+	/* A claim by another node with the previous epoch fails and returns the current epoch. */
 	h.origin.seq = ++steps_seq;
 	answer = claim(s, &h, 1, 45);
 	assert_int_equal(answer.result, RESULT_STALE_EPOCH);
@@ -135,7 +135,8 @@ TEST(the_leaders_time_takes_the_place_of_the_proposers)
 	store_free(s);
 }
 
-/* A new leader begins where the log is, but may not have applied all of it. */
+/* A new leader continues from the log's time, but its timestamps can lag if it has not applied the
+ * whole log yet. */
 TEST(the_logs_time_never_goes_back)
 {
 	const struct session_attrs brief = {.ttl_ms = 500};
@@ -168,7 +169,7 @@ TEST(an_epoch_of_an_earlier_life_of_the_id_is_stale)
 	epoch = create(s, 1, &plain).epoch;
 	buf_init(&b, COMMAND_MAX);
 	buf_init(&result, STORE_RESULT_MAX);
-	/* Claims, an end and a new life, all in one log entry. */
+	/* Claim the session three times, delete it and recreate it, all in one log entry. */
 	for (i = 0; i < 5; i++) {
 		const struct session_id id = id_of(1);
 		const uint64_t index = store_index(s) + (i == 0);
@@ -193,7 +194,7 @@ TEST(an_epoch_of_an_earlier_life_of_the_id_is_stale)
 	}
 	last = head_at(6);
 	last.guards = GUARD_EPOCH;
-	last.epoch = epoch - 2; /* of the last claim before the end */
+	last.epoch = epoch - 2; /* epoch of a claim before the delete */
 	assert_int_equal(put_head(s, &last, 1, &key).result, RESULT_STALE_EPOCH);
 	buf_close(&b);
 	buf_close(&result);
@@ -272,7 +273,7 @@ TEST(every_limit_of_a_command_has_its_own_result)
 	assert_int_equal(create(s, 2, &a).result, RESULT_STORE_LIMIT);
 	assert_int_equal(create(s, 2, &plain).result, RESULT_OK);
 	assert_int_equal(create(s, 3, &plain).result, RESULT_SESSIONS_LIMIT);
-	/* A list may be longer than the encoder makes it. */
+	/* Craft a list that is longer than the encoder allows. */
 	h = head_at(5);
 	command_touch(&b, &h, ids, TOUCH_MAX);
 	b.base[b.len - TOUCH_MAX * SESSION_ID_BYTES - 2] += 1;
@@ -310,11 +311,11 @@ TEST(a_principal_with_all_its_sessions_leaves_room_for_others)
 	assert_int_equal(create(s, 3, &alice).result, RESULT_PRINCIPAL_SESSIONS_LIMIT);
 	assert_int_equal(store_answered(s, RESULT_PRINCIPAL_SESSIONS_LIMIT), 1);
 	assert_int_equal(create(s, 3, &bob).result, RESULT_OK);
-	/* What belongs to nobody is of those who are trusted, and is not counted. */
+	/* Sessions without a principal come from trusted callers and are not counted. */
 	assert_int_equal(create(s, 4, &plain).result, RESULT_OK);
 	assert_int_equal(create(s, 5, &plain).result, RESULT_OK);
 	assert_int_equal(create(s, 6, &plain).result, RESULT_OK);
-	/* A deleted one makes room, and so do those that expire. */
+	/* Deleted and expired sessions no longer count toward the limit. */
 	h = head_at(1000);
 	command_delete(&b, &h, &first);
 	assert_int_equal(apply(s, &b).result, RESULT_OK);
@@ -421,13 +422,13 @@ TEST(what_is_used_after_the_proposer_looked_does_not_expire)
 	assert_true(store_next_expiry(s) == 1500);
 	assert_int_equal(store_expired(s, &scan, 1499, SIZE_MAX, list, 8), 0);
 	assert_int_equal(store_expired(s, &scan, 1500, SIZE_MAX, list, 8), 2);
-	/* Between the look and the decision one of them is used. */
+	/* One session is used between the scan and the expire command. */
 	buf_init(&b, COMMAND_MAX);
 	command_touch(&b, &h, ids, 1);
 	assert_int_equal(apply(s, &b).result, RESULT_OK);
 	assert_true(expire(s, 1700, list, 2).detail == 1);
 	assert_int_equal(store_count(s), 2);
-	/* A list that comes before its time, by the proposer's own clock, does nothing. */
+	/* An expire command whose timestamp precedes the deadline has no effect. */
 	assert_int_equal(store_expired(s, &scan, 2100, SIZE_MAX, list, 8), 1);
 	assert_true(expire(s, 2099, list, 1).detail == 0);
 	assert_true(expire(s, 2100, list, 1).detail == 1);
@@ -477,7 +478,7 @@ TEST(pages_follow_one_another)
 
 	for (i = 0; i < 300; i++)
 		assert_int_equal(create(s, i, &plain).result, RESULT_OK);
-	/* The first id is all zeros, behind which the pages begin. */
+	/* The first session's ID is all zeros, and paging starts after it. */
 	do {
 		n = store_page(s, &last, 7, collect, &last);
 		total += n;

@@ -1,4 +1,4 @@
-/* Comparing members, and finding memory that changed by itself. */
+/* Tests for comparing replicas by digest and for detecting memory corruption. */
 #include "store/digest_checkpoint.h"
 
 #include <string.h>
@@ -43,7 +43,7 @@ TEST(a_mark_tells_which_bucket_differs)
 	assert_int_equal(differ, 2);
 	assert_true(store_mark_last(a)->buckets[store_bucket_of(&id)] !=
 	            store_mark_last(b)->buckets[store_bucket_of(&id)]);
-	/* Old ones are forgotten, not mistaken. */
+	/* Looking up an evicted checkpoint returns NULL rather than a different checkpoint. */
 	for (i = 0; i < MARKS_MAX; i++)
 		assert_int_equal(mark(a).result, RESULT_OK);
 	assert_null(store_mark(a, first));

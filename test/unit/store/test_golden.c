@@ -1,6 +1,6 @@
-/* The bytes of commands, results and the state, kept in test/golden: from the first release on, one
- * that reads or writes them differently needs a new version number. Run with GOLDEN_WRITE=1 to make
- * the files anew. */
+/* Compares the encoding of commands, results and backups with the files in test/golden. After the
+ * first release, any encoding change requires a new version number. Run with GOLDEN_WRITE=1 to
+ * regenerate the files. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,7 +80,8 @@ static void assert_golden(const char *name, const struct buf *b)
 
 static const struct store_limits limits = {1000000, 1 << 30, 8 << 20, 1 << 20, 500000};
 
-/* The i-th command of the story; false: it is over. */
+/* Encode the i-th command of a fixed sequence of session commands into b, and set *ret_name to its
+ * name. Returns false if i is past the end. */
 static bool story(unsigned i, struct buf *b, const char **ret_name)
 {
 	static const char *const names[] = {"upgrade", "create", "put",    "claim",  "unset",
@@ -203,7 +204,8 @@ TEST(commands_about_parts_and_objects_have_the_bytes_of_before)
 	buf_close(&b);
 }
 
-/* The state after the story, without guards that stop it. */
+/* Return a new store with the session commands applied, followed by unguarded commands whose
+ * results are compared with golden files. */
 static struct store *told(void)
 {
 	struct command_head h = {.origin = {0x1122334455667788U, 100}, .now_ms = 1700000000100};
@@ -244,7 +246,7 @@ static struct store *told(void)
 	return s;
 }
 
-/* The state after both stories. */
+/* Return a new store with the session, stream and upload commands applied. */
 static struct store *told_both(void)
 {
 	struct store *s = told();

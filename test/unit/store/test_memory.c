@@ -1,4 +1,5 @@
-/* Every allocation fails once: it is told, nothing leaks, and what was there stays as it was. */
+/* Fails each allocation in turn, and checks that the error is reported, nothing leaks and existing
+ * data is unchanged. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,7 +9,7 @@
 #include "store/snapshot.h"
 #include "testing.h"
 
-/* The linker sends our calls here (--wrap); libraries keep their own. */
+/* The linker redirects the project's allocations here (--wrap). Libraries are not affected. */
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t n, size_t size);
 void *__real_realloc(void *old, size_t size);
@@ -16,7 +17,7 @@ void *__wrap_malloc(size_t size);
 void *__wrap_calloc(size_t n, size_t size);
 void *__wrap_realloc(void *old, size_t size);
 
-static unsigned left; /* allocations until one fails; 0: none does */
+static unsigned left; /* allocations until the injected failure; 0 disables it */
 
 static bool fails(void)
 {
@@ -60,7 +61,8 @@ static void assert_whole(const struct store *s)
 		assert_true(store_bucket_digest(s, i) == store_bucket_recount(s, i));
 }
 
-/* Apply with the n-th allocation failing; true: it was not reached. */
+/* Apply the command with its n-th allocation failing. Returns true if it succeeded because it made
+ * fewer than n allocations. */
 static bool apply_failing(struct store *s, const struct buf *command, unsigned n)
 {
 	uint8_t room[STORE_RESULT_MAX];
@@ -77,7 +79,7 @@ static bool apply_failing(struct store *s, const struct buf *command, unsigned n
 	return !reached;
 }
 
-/* Run every command of a few with each of its allocations failing. */
+/* Run several commands, failing each of their allocations in turn. */
 TEST(a_command_that_finds_no_memory_leaves_the_buckets_as_they_were)
 {
 	const struct session_attrs plain = {.principal = (const uint8_t *)"a", .principal_len = 1};
@@ -106,7 +108,8 @@ TEST(a_command_that_finds_no_memory_leaves_the_buckets_as_they_were)
 			done = apply_failing(s, &commands[i], n);
 			store_free(s);
 		}
-		assert_true(n > (i < 2 ? 2U : 1U)); /* a mark needs but one */
+		/* a digest checkpoint allocates only once */
+		assert_true(n > (i < 2 ? 2U : 1U));
 		buf_close(&commands[i]);
 	}
 }
@@ -126,7 +129,8 @@ TEST(an_image_that_could_not_keep_a_bucket_is_spoiled_and_the_command_is_applied
 	buf_init(&chunks, SIZE_MAX);
 	command_put(&b, &h, &id, &key, (const uint8_t *)"v", 1);
 	assert_int_equal(image_begin(s, &im), ST_OK);
-	/* The first allocation is the new value's, the second the kept bucket's. */
+	/* The first allocation is for the new value, the second for the snapshot's copy of the
+	 * bucket. */
 	left = 2;
 	assert_int_equal(apply(s, &b).result, RESULT_OK);
 	assert_int_equal(left, 0);
@@ -138,7 +142,7 @@ TEST(an_image_that_could_not_keep_a_bucket_is_spoiled_and_the_command_is_applied
 	store_free(s);
 }
 
-/* Take an image and load it, or say why not. */
+/* Take a snapshot of s and load it into target. Returns ST_OK or the first error. */
 static enum status copy(struct store *s, struct store *target)
 {
 	struct image_loader *l = NULL;

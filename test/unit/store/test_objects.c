@@ -71,14 +71,14 @@ TEST(events_are_numbered_replayed_and_trimmed)
 	assert_int_equal(run(s, COMMAND_TRIM, 1, event).result, RESULT_NO_STREAM);
 	for (i = 1; i <= 6; i++)
 		assert_true(run(s, COMMAND_APPEND, 1, event).detail == i);
-	/* The newest four are kept, as the append said. */
+	/* Only the newest four events are retained, as the append requested. */
 	assert_int_equal(streams_replay(store_streams(s, &id), 3, 1, count_events, &n, &first),
 	                 ST_NOT_FOUND);
 	assert_true(first == 3);
 	assert_int_equal(streams_replay(store_streams(s, &id), 3, 4, count_events, &n, &first),
 	                 ST_OK);
 	assert_int_equal(n, 2);
-	/* Appending is not the client's doing. */
+	/* An append does not count as client activity. */
 	assert_int_equal(store_get(s, &id, &view), ST_OK);
 	assert_true(view.active_ms == 1000 && view.revision == store_index(s));
 	assert_int_equal(run(s, COMMAND_TRIM, 1, (struct command_fields){.numbers = {3, 5}}).result,
@@ -87,7 +87,8 @@ TEST(events_are_numbered_replayed_and_trimmed)
 	                 RESULT_NO_STREAM);
 	assert_int_equal(run(s, COMMAND_CLOSE, 1, (struct command_fields){.numbers = {3}}).result,
 	                 RESULT_OK);
-	/* A session without streams pays for none, but for where the next one begins. */
+	/* With all streams closed, the session is charged only for tracking the next event
+	 * number. */
 	assert_int_equal(streams_count(store_streams(s, &id)), 0);
 	assert_int_equal(store_bytes(s), empty + STREAM_OVERHEAD);
 	store_free(s);
@@ -104,7 +105,7 @@ TEST(an_append_that_keeps_few_makes_room_before_it_is_refused)
 	while (run(s, COMMAND_APPEND, 1, f).result == RESULT_OK)
 		n++;
 	assert_true(n == SESSION_BYTES_NEW / (60000 + EVENT_OVERHEAD));
-	/* It drops one, or all others: there is room for it either way. */
+	/* The new event fits whether the append evicts one old event or all of them. */
 	f.numbers[1] = n;
 	assert_int_equal(run(s, COMMAND_APPEND, 1, f).result, RESULT_OK);
 	f.numbers[1] = n + 1;
@@ -124,7 +125,8 @@ static bool note_number(void *arg, const struct event_view *event)
 	return true;
 }
 
-/* How replaying stream 3 behind a number ends, and the last number that it shows. */
+/* Replay the events of stream 3 in session 1 that follow event number after, and return the status.
+ * *ret_last receives the last number replayed, or 0. */
 static enum status replay(const struct store *s, uint64_t after, uint64_t *ret_last,
                           uint64_t *ret_first)
 {
@@ -149,18 +151,18 @@ TEST(a_stream_that_is_opened_anew_never_shows_its_numbers_again)
 	for (i = 1; i <= 3; i++)
 		assert_true(run(s, COMMAND_APPEND, 1, event).detail == i);
 	assert_int_equal(run(s, COMMAND_CLOSE, 1, over).result, RESULT_OK);
-	/* Not even when there is no stream any more is it forgotten, on any member. */
+	/* The last event number survives a snapshot even when no stream is open. */
 	copy = state_copy(s);
 	store_free(s);
 	assert_true(run(copy, COMMAND_APPEND, 1, event).detail == 4);
 	assert_true(run(copy, COMMAND_APPEND, 1, event).detail == 5);
-	/* Who had seen events 1 and 2 of the old one is told that 3 is gone; who had seen all of it
-	 * gets what came after. */
+	/* A reader that saw only events 1 and 2 learns that event 3 is lost. A reader that saw the
+	 * whole closed stream receives the new events. */
 	assert_int_equal(replay(copy, 2, &last, &first), ST_NOT_FOUND);
 	assert_true(first == 4 && last == 0);
 	assert_int_equal(replay(copy, 3, &last, &first), ST_OK);
 	assert_true(last == 5);
-	/* Another stream begins behind it, too. */
+	/* A different stream also starts numbering after the closed one. */
 	assert_true(run(copy, COMMAND_APPEND, 1,
 	                (struct command_fields){.numbers = {9}, .texts = {text("event")}})
 	                .detail == 4);
@@ -183,7 +185,8 @@ TEST(a_stream_that_is_opened_anew_goes_on_behind_the_closed_one)
 	store_free(s);
 }
 
-/* The contents of everything, in one number: what comparing two clusters goes by. */
+/* Add a session's content hash to the sum at arg. Content hashes are used to compare two
+ * clusters. */
 static void add_content(void *arg, const struct session_id *id, uint64_t content)
 {
 	uint64_t *sum = arg;
@@ -214,7 +217,7 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 	size_t i;
 	size_t k;
 
-	/* Other indexes, times and owners. */
+	/* Log indexes, timestamps and owners do not affect the content hash. */
 	assert_int_equal(create(a, 1, &plain).result, RESULT_OK);
 	assert_int_equal(mark(b).result, RESULT_OK);
 	assert_int_equal(create(b, 1, &owned).result, RESULT_OK);
@@ -226,7 +229,7 @@ TEST(what_somebody_wrote_is_content_and_where_it_stands_in_the_log_is_not)
 	assert_int_equal(run(a, COMMAND_APPEND, 1, other).result, RESULT_OK);
 	assert_int_equal(run(b, COMMAND_APPEND, 1, other).result, RESULT_OK);
 	assert_true(content_of(a) == content_of(b));
-	/* Each of these is a difference. */
+	/* Each of these operations changes the content hash. */
 	seen[0] = content_of(a);
 	assert_int_equal(run(a, COMMAND_TRIM, 1, trim).result, RESULT_OK);
 	seen[1] = content_of(a);
@@ -275,7 +278,7 @@ TEST(the_limits_of_streams_have_names)
 	store_free(s);
 }
 
-/* --- Everything at once ---------------------------------------------------------------- */
+/* --- Random command sequences ---------------------------------------------------------------- */
 
 enum { OBJECTS = 30, ROUNDS = 2500 };
 
@@ -316,7 +319,8 @@ static void random_command(struct prng *prng, uint64_t index, struct buf *b)
 	}
 }
 
-/* The state as an image makes it, which is taken while `more` is applied. */
+/* Return a copy of s, loaded from a snapshot during which command is applied to s. The command is
+ * then applied to the copy as well. */
 static struct store *copied(struct store *s, const struct buf *more)
 {
 	static struct manifest m;

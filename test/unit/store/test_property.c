@@ -1,4 +1,5 @@
-/* Random commands against the model, with images taken and loaded while they go on. */
+/* Property test: checks random commands against the reference model while snapshots are taken and
+ * loaded. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,11 +13,11 @@
 
 enum { STEPS = 3000, SEEDS = 12 };
 
-/* An image that is being taken, and what it must become. */
+/* A snapshot in progress, with the manifest and chunks that it is expected to produce. */
 struct taking {
 	struct image *image;
 	struct manifest want;
-	struct manifest old; /* the image before, to reuse chunks of */
+	struct manifest old; /* previous snapshot, whose unchanged chunks are reused */
 	bool reuses;
 	struct buf chunks[IMAGE_CHUNKS];
 	struct buf wanted[IMAGE_CHUNKS];
@@ -42,7 +43,7 @@ static struct store_answer apply(struct store *s, uint64_t index, const struct b
 	return answer;
 }
 
-/* Pull the next chunk into chunks[]; false: there are no more. */
+/* Encode the snapshot's next chunk into chunks[]. Returns false if there are no more. */
 static bool pull(struct image *im, struct buf *chunks)
 {
 	enum status st;
@@ -60,7 +61,7 @@ static bool pull(struct image *im, struct buf *chunks)
 	return true;
 }
 
-/* The same image with the world stopped. */
+/* Take a complete snapshot with no interleaved commands, as a reference. */
 static void take_at_once(struct store *s, struct buf *chunks, struct manifest *ret)
 {
 	struct image *im;
@@ -91,10 +92,11 @@ static void taking_begin(struct taking *t, struct store *s)
 	image_reuse(t->image, t->reuses ? &t->old : NULL);
 }
 
-/* A new state from the chunks, in order or not. */
+/* Load the chunks into a new store, randomly in sequential or permuted order. */
 static struct store *loaded(const struct buf *chunks, const struct manifest *m, struct prng *prng)
 {
-	unsigned stride = prng_next(prng) % 2 == 0 ? 1 : 1021; /* both reach every chunk */
+	/* both strides visit every chunk */
+	unsigned stride = prng_next(prng) % 2 == 0 ? 1 : 1021;
 	struct image_loader *l;
 	struct store *s = founded();
 	struct fault fault;
@@ -114,8 +116,8 @@ static struct store *loaded(const struct buf *chunks, const struct manifest *m, 
 	return s;
 }
 
-/* All chunks are there: as they would have been with the world stopped. Gives the state that
- * they make. The chunks of the older image, which were not encoded again, are still in place. */
+/* Verify that the finished snapshot equals the reference snapshot, and return a new store loaded
+ * from it. Chunks reused from the previous snapshot are still in t->chunks. */
 static struct store *taking_end(struct taking *t, struct prng *prng)
 {
 	const struct manifest *m = image_manifest(t->image);
@@ -124,14 +126,14 @@ static struct store *taking_end(struct taking *t, struct prng *prng)
 
 	assert_memory_equal(m, &t->want, sizeof *m);
 	for (i = 0; i < IMAGE_CHUNKS; i++) {
-		/* A bucket that was emptied: the older image's chunk is still here. */
+		/* The bucket is now empty, so discard the previous snapshot's chunk. */
 		if (m->chunks[i].len == 0)
 			buf_reset(&t->chunks[i]);
 		assert_int_equal(t->chunks[i].len, t->wanted[i].len);
 		assert_memory_equal(t->chunks[i].base, t->wanted[i].base, t->wanted[i].len);
 	}
 	for (i = 0; t->reuses && i < IMAGE_CHUNKS; i++) {
-		/* What changed says so: `changed` names a version of the chunk. */
+		/* A modified chunk must have a version newer than the previous snapshot. */
 		if (m->chunks[i].len > 0 && m->chunks[i].checksum != t->old.chunks[i].checksum)
 			assert_true(m->chunks[i].changed > t->old.index);
 	}
@@ -146,7 +148,8 @@ static struct store *taking_end(struct taking *t, struct prng *prng)
 	return s;
 }
 
-/* Some chunks more; the state that the image is of, once it is complete. */
+/* Encode up to three more chunks. Returns a store loaded from the snapshot once it is complete, and
+ * NULL until then. */
 static struct store *taking_step(struct taking *t, struct prng *prng)
 {
 	unsigned n = (unsigned)(prng_next(prng) % 4);
@@ -184,8 +187,8 @@ static void assert_same_buckets(const struct store *a, const struct store *b)
 	assert_true(store_bytes(a) == store_bytes(b));
 }
 
-/* Commands to two stores, the second of which is now and then made anew from an image of the
- * first: the commands since the image, kept in a list, bring it up again. */
+/* Apply the same random commands to two stores. Periodically rebuild the second store from a
+ * snapshot of the first, and replay the commands logged since that snapshot. */
 static void run(uint64_t seed)
 {
 	static struct buf log[STEPS + 1];
@@ -209,7 +212,7 @@ static void run(uint64_t seed)
 		assert_true(got.detail == want.detail);
 		(void)apply(b, i, &log[i]);
 		assert_true(store_digest(a) == store_digest(b));
-		/* The same once more: answered alike, without effect. */
+		/* A duplicate command returns the same result and has no effect. */
 		if (prng_next(&prng) % 8 == 0) {
 			got = apply(a, i, &log[i]);
 			assert_int_equal(got.result, want.result);

@@ -1,4 +1,5 @@
-/* What a client sends again takes effect once, and is its own: sequences and request ids. */
+/* Tests for deduplication by sequence number and request ID: a retried command takes effect once,
+ * and is not confused with another client's. */
 #include "store/retry.h"
 
 #include <stdio.h>
@@ -32,7 +33,8 @@ static struct command_head with_sequence(uint64_t sequence)
 	return h;
 }
 
-/* Commands of everybody else: as many as are remembered by their ids in the whole store. */
+/* Write to the given session with enough distinct request IDs to fill the store-wide deduplication
+ * table. */
 static void others_write(struct store *s, unsigned number)
 {
 	const struct command_key key = key_of("other");
@@ -77,7 +79,7 @@ TEST(a_create_needs_random_bits_and_gives_its_session_to_nobody_else)
 	struct store_answer first;
 
 	assert_int_equal(create_head(s, &h, 1, &plain).result, RESULT_REQUEST_ID);
-	h = with_id("fifteen bytes.."); /* too short by one */
+	h = with_id("fifteen bytes.."); /* one byte too short */
 	assert_int_equal(create_head(s, &h, 1, &plain).result, RESULT_REQUEST_ID);
 	h = with_sequence(1);
 	assert_int_equal(create_head(s, &h, 1, &plain).result, RESULT_REQUEST_ID);
@@ -85,11 +87,12 @@ TEST(a_create_needs_random_bits_and_gives_its_session_to_nobody_else)
 	h = with_id("sixteen bytes...");
 	first = create_head(s, &h, 1, &plain);
 	assert_int_equal(first.result, RESULT_OK);
-	/* Sent again through another node, which made another id for it. */
+	/* The client retries through another node, which generates a different session ID. */
 	h = with_id("sixteen bytes...");
 	assert_memory_equal(create_head(s, &h, 2, &plain).id.bytes, first.id.bytes,
 	                    SESSION_ID_BYTES);
-	/* Whoever copied it, as from an example, is told so: the session is somebody else's. */
+	/* Another principal that reuses the request ID, for example from documentation, gets an
+	 * error instead of the session. */
 	h = with_id("sixteen bytes...");
 	assert_int_equal(create_head(s, &h, 3, &alices).result, RESULT_REUSED);
 	assert_int_equal(store_count(s), 1);
@@ -137,12 +140,12 @@ TEST(a_number_below_what_is_remembered_is_too_old_and_never_carried_out)
 		else
 			assert_true(again.revision == revisions[i]);
 	}
-	/* One that was overtaken, by fewer than are remembered, is new. */
+	/* An unused sequence number that arrives out of order but within the window is executed. */
 	h = with_sequence(2 * SEQUENCE_WINDOW + 2);
 	assert_true(put_head(s, &h, 1, &key).revision == store_index(s));
 	h = with_sequence(2 * SEQUENCE_WINDOW + 1);
 	assert_true(put_head(s, &h, 1, &key).revision == store_index(s));
-	/* From the last number there is no way on, and none back. */
+	/* The window does not wrap around at the maximum sequence number. */
 	h = with_sequence(UINT64_MAX);
 	assert_int_equal(put_head(s, &h, 1, &key).result, RESULT_OK);
 	h = with_sequence(UINT64_MAX - SEQUENCE_WINDOW);
@@ -167,7 +170,7 @@ TEST(an_id_is_remembered_for_a_time_and_a_number)
 	h.now_ms = 1000 + RETRY_ID_MS + 1;
 	first = put_head(s, &h, 1, &key).revision;
 	assert_true(first == store_index(s));
-	/* One more pushes it out. */
+	/* Filling the table evicts the request ID. */
 	others_write(s, 2);
 	h = with_id("a");
 	assert_true(put_head(s, &h, 1, &key).revision == store_index(s));
@@ -203,13 +206,13 @@ TEST(a_refusal_is_remembered_but_not_that_of_a_stranger)
 	assert_int_equal(put_head(s, &h, 1, &key).result, RESULT_PRINCIPAL);
 	h = with_id("0");
 	assert_int_equal(put_head(s, &h, 1, &key).result, RESULT_OK);
-	/* Nor is the stranger told what happened. */
+	/* The wrong principal does not receive the cached result either. */
 	h = with_id("0");
 	h.guards = GUARD_PRINCIPAL;
 	h.principal = (const uint8_t *)"mallo";
 	h.principal_len = 5;
 	assert_int_equal(put_head(s, &h, 1, &key).result, RESULT_PRINCIPAL);
-	/* Told once that nothing happened, nothing happens later. */
+	/* A command that was reported as failed must not succeed when it is retried. */
 	key.checked = true;
 	key.expected = 1000;
 	h = with_id("1");
@@ -224,7 +227,8 @@ TEST(a_refusal_is_remembered_but_not_that_of_a_stranger)
 	store_free(s);
 }
 
-/* The client's command went to a node that had lost the session, then to its owner. */
+/* The client first sends its command to a node that no longer owns the session, then retries at the
+ * current owner. */
 TEST(an_owner_of_the_past_spoils_no_number)
 {
 	const struct command_key key = key_of("k");
@@ -277,7 +281,7 @@ TEST(a_delete_that_is_sent_again_deletes_nothing_more)
 	store_free(s);
 }
 
-/* Whoever loads the state knows the same. */
+/* A replica that loads a snapshot recognizes the same retries. */
 TEST(what_is_remembered_is_part_of_the_state)
 {
 	const struct command_key key = key_of("k");
@@ -305,7 +309,8 @@ TEST(what_is_remembered_is_part_of_the_state)
 	store_free(copy);
 }
 
-/* The second last byte of the last time in a chunk that is two bytes long. */
+/* Find the last big-endian 64-bit occurrence of time_ms in the chunk, and return a pointer to its
+ * two low-order bytes. time_ms must fit in 16 bits. */
 static uint8_t *last_time(struct buf *b, unsigned time_ms)
 {
 	const uint8_t want[8] = {[6] = (uint8_t)(time_ms >> 8), [7] = (uint8_t)time_ms};
@@ -316,7 +321,8 @@ static uint8_t *last_time(struct buf *b, unsigned time_ms)
 	return b->base + at + 6;
 }
 
-/* An id that is older than those before it would be kept beyond its time, and be met again. */
+/* A request ID that is older than its predecessors would outlive its retention time and could match
+ * again. */
 TEST(a_snapshotter_whose_ids_are_not_in_the_order_of_their_time_is_refused)
 {
 	const struct command_key key = key_of("k");

@@ -1,4 +1,5 @@
-/* Images: what they survive, what they refuse. That they are right is the property test's. */
+/* Tests for snapshot edge cases and invalid input. test_property.c checks that snapshot contents
+ * are correct. */
 #include "store/snapshot.h"
 
 #include <string.h>
@@ -9,7 +10,7 @@
 
 static const struct session_attrs plain;
 
-/* Two dozen sessions with a key each. */
+/* Return a new store with 24 sessions that have one key each. */
 static struct store *filled(void)
 {
 	const struct command_key key = key_of("k");
@@ -26,10 +27,10 @@ static struct store *filled(void)
 struct snapshotter {
 	struct manifest manifest;
 	struct buf chunks[IMAGE_CHUNKS];
-	size_t n; /* chunks that were encoded */
+	size_t n; /* number of chunks encoded */
 };
 
-/* Take the rest of an image and end it. */
+/* Encode the snapshot's remaining chunks and its manifest into p, then release the snapshot. */
 static void take_rest(struct image *im, struct snapshotter *p)
 {
 	enum status st = ST_OK;
@@ -67,7 +68,7 @@ static void snapshotter_close(struct snapshotter *p)
 		buf_close(&p->chunks[i]);
 }
 
-/* Load all chunks but one; IMAGE_CHUNKS: all. */
+/* Return a loader that has loaded every chunk except skip. Pass IMAGE_CHUNKS to load them all. */
 static struct image_loader *loaded_but(const struct snapshotter *p, unsigned but)
 {
 	struct image_loader *l;
@@ -161,7 +162,7 @@ TEST(only_what_changed_is_encoded_again)
 	assert_int_equal(p.n, 2);
 	copy = loaded(&p);
 	assert_true(store_digest(copy) == store_digest(s));
-	/* What was loaded knows the versions of its chunks, too. */
+	/* A store loaded from a snapshot also tracks its chunk versions. */
 	assert_int_equal(put(copy, 6, &key).result, RESULT_OK);
 	assert_int_equal(image_begin(copy, &im), ST_OK);
 	image_reuse(im, &p.manifest);
@@ -189,7 +190,7 @@ TEST(an_image_ends_when_its_state_is_replaced)
 	assert_int_equal(image_load_finish(loaded_but(&p, IMAGE_CHUNKS), s, &fault), ST_OK);
 	assert_int_equal(image_next(im, &b, &chunk), ST_CLOSED);
 	image_end(im);
-	/* The same when the store goes. */
+	/* Freeing the store also aborts the snapshot. */
 	assert_int_equal(image_begin(s, &im), ST_OK);
 	store_free(s);
 	assert_int_equal(image_next(im, &b, &chunk), ST_CLOSED);
@@ -215,7 +216,7 @@ TEST(a_chunk_that_does_not_fit_its_buffer_is_not_lost)
 	assert_int_equal(image_next(im, &b, &chunk), ST_LIMIT);
 	assert_int_equal(b.len, 0);
 	buf_close(&b);
-	/* One that is kept neither. */
+	/* A chunk preserved by copy-on-write is not lost either. */
 	assert_int_equal(put(s, 5, &key).result, RESULT_OK);
 	buf_init(&b, 8);
 	assert_int_equal(image_next(im, &b, &chunk), ST_LIMIT);
@@ -257,7 +258,7 @@ TEST(damaged_and_foreign_chunks_are_refused_and_the_right_one_is_taken_after_all
 			continue;
 		}
 		assert_int_equal(image_load_chunk(l, i, b->base, b->len, &fault), ST_OK);
-		/* Once only. */
+		/* Loading the same chunk twice is an error. */
 		assert_int_equal(image_load_chunk(l, i, b->base, b->len, &fault), ST_MALFORMED);
 	}
 	assert_int_equal(
@@ -271,7 +272,7 @@ TEST(damaged_and_foreign_chunks_are_refused_and_the_right_one_is_taken_after_all
 	store_free(s);
 }
 
-/* The checksum is right, the content is not: what only a member that errs can make. */
+/* Only a faulty member can produce invalid content with a valid checksum. */
 TEST(impossible_content_is_refused_even_with_a_right_checksum)
 {
 	struct store *s = filled();
@@ -299,7 +300,7 @@ TEST(impossible_content_is_refused_even_with_a_right_checksum)
 			b->base[k] ^= 0x81;
 		}
 	}
-	/* Every bit is in the digest, or in a length. */
+	/* Every bit is either covered by the digest or part of a length field. */
 	assert_int_equal(accepted, 0);
 	snapshotter_close(&p);
 	store_free(s);
@@ -355,7 +356,7 @@ TEST(a_damaged_manifest_is_refused)
 		assert_int_not_equal(manifest_check(b.base, i, &fault, &index), ST_OK);
 		b.base[i] ^= 0x11;
 	}
-	/* A newer one is not damaged, but cannot be read here. */
+	/* A newer format is reported as unsupported rather than corrupt. */
 	b.base[5]++;
 	assert_int_equal(manifest_check(b.base, b.len, &fault, &index), ST_UNSUPPORTED);
 	buf_close(&b);

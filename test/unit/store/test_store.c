@@ -155,7 +155,7 @@ TEST(a_command_that_its_node_sends_again_takes_effect_once)
 	h = head_of(7, 2);
 	second = put(s, &h, 1, 1, 1, 'x');
 	assert_true(first.revision == second.revision && second.result == RESULT_OK);
-	/* A failure is remembered too. */
+	/* Failed results are cached too. */
 	h = head_of(7, 4);
 	assert_int_equal(put(s, &h, 5, 1, 1, 'x').result, RESULT_NOT_FOUND);
 	h = head_of(7, 5);
@@ -179,7 +179,7 @@ TEST(a_forgotten_command_is_refused_not_repeated)
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_STALE);
 	h = head_of(7, 11);
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_NOT_FOUND);
-	/* Another node's numbers are its own. */
+	/* Sequence numbers are tracked separately for each node. */
 	h = head_of(8, 5);
 	assert_int_equal(create(s, &h, 1, 0).result, RESULT_OK);
 	store_free(s);
@@ -215,7 +215,7 @@ TEST(every_limit_has_its_own_result)
 	}
 	h = head_of(7, ++seq);
 	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'z').result, RESULT_SESSION_LIMIT);
-	/* Replacing by something of the same size is no growth. */
+	/* Replacing a value with one of the same size does not grow the session. */
 	h = head_of(7, ++seq);
 	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'a').result, RESULT_OK);
 	assert_int_equal(store_answered(s, RESULT_INFO_LIMIT), 1);
@@ -223,7 +223,7 @@ TEST(every_limit_has_its_own_result)
 	assert_int_equal(store_answered(s, RESULT_VALUE_LIMIT), 1);
 	assert_int_equal(store_answered(s, RESULT_SESSION_LIMIT), 1);
 	assert_int_equal(store_answered(s, RESULT_SESSIONS_LIMIT), 0);
-	/* A retry that is told its old result does not count again. */
+	/* A retry that receives its cached result is not counted again. */
 	h = head_of(7, seq - 1);
 	assert_int_equal(put(s, &h, 1, 1, TEXT_BYTES_MAX, 'z').result, RESULT_SESSION_LIMIT);
 	assert_int_equal(store_answered(s, RESULT_SESSION_LIMIT), 1);
@@ -289,12 +289,12 @@ TEST(sessions_are_listed_in_order_of_their_ids)
 	store_free(s);
 }
 
-/* The model: what sessions and keys should be there, in plain arrays. */
+/* Reference model: the expected sessions and keys, in plain arrays. */
 enum { MODEL_SESSIONS = 12, MODEL_KEYS = 5, MODEL_STEPS = 4000 };
 
 struct model {
 	bool there[MODEL_SESSIONS];
-	int value[MODEL_SESSIONS][MODEL_KEYS]; /* -1: no such key */
+	int value[MODEL_SESSIONS][MODEL_KEYS]; /* -1 if the key does not exist */
 };
 
 static size_t model_count(const struct model *m)
@@ -346,7 +346,7 @@ static void model_put(struct buf *b, const struct command_head *h, const struct 
 	command_put(b, h, id, &where, bytes, (size_t)(1 + value % 7));
 }
 
-/* One random command into b; the model follows. */
+/* Encode a random command into b, apply it to the model and return the expected result. */
 static enum store_result model_step(struct model *m, struct prng *prng,
                                     const struct command_head *h, struct buf *b)
 {
@@ -399,7 +399,7 @@ static void model_run(uint64_t seed)
 		assert_int_equal(first.result, want);
 		buf_bytes(&cmd, last.base, last.len);
 		assert_true(apply(b, &cmd).revision == first.revision);
-		/* The same once more: answered alike, without effect. */
+		/* A duplicate command returns the same result and has no effect. */
 		if (prng_range(&prng, 0, 3) == 0) {
 			buf_bytes(&cmd, last.base, last.len);
 			assert_true(apply(a, &cmd).revision == first.revision);

@@ -1,4 +1,4 @@
-/* Texts that are too long for one command. */
+/* Tests for blobs: values that are too large for one command and are uploaded in parts. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,14 +10,14 @@
 #include "testing.h"
 
 enum {
-	UPLOAD = 900, /* number of an upload's id */
+	UPLOAD = 900, /* number from which the upload ID is derived */
 	LEN = 3 * UPLOAD_PART_BYTES + 100
 };
 
 static const struct session_attrs plain;
 static const struct command_fields none;
 
-/* A text that has no two parts alike. */
+/* Allocate a blob of len bytes whose parts differ from each other. The caller frees it. */
 static uint8_t *text_of(size_t len, uint8_t fill)
 {
 	uint8_t *text = malloc(len);
@@ -43,7 +43,7 @@ static struct store_answer run_head(struct store *s, const struct command_head *
 	return answer;
 }
 
-/* The n-th part of a text. */
+/* Upload part n, counting from 0, of a blob of len bytes. */
 static struct store_answer part(struct store *s, int64_t now_ms, unsigned number,
                                 const uint8_t *text, size_t len, size_t n)
 {
@@ -68,7 +68,7 @@ static void upload(struct store *s, unsigned number, const uint8_t *text, size_t
 	assert_int_equal(answer.detail, 0);
 }
 
-/* A head that names the upload. */
+/* Return a header for a command that takes its value from upload id, with the checksum of blob. */
 static struct command_head taking(const struct session_id *id, const uint8_t *text, size_t len)
 {
 	struct command_head h = head_at(2000);
@@ -128,7 +128,7 @@ TEST(parts_come_in_any_order_and_are_seen_once_a_command_takes_them)
 	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
 	before = store_bytes(s);
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 3).detail, 3);
-	/* All of it counts from now on. */
+	/* The blob's full size is charged as soon as the first part arrives. */
 	assert_int_equal(store_bytes(s), before + UPLOAD_OVERHEAD + LEN);
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 0).detail, 2);
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 0).detail, 2);
@@ -183,12 +183,12 @@ TEST(an_upload_that_is_not_complete_is_told_and_gone)
 	assert_int_equal(answer.result, RESULT_UPLOAD_PARTS);
 	assert_int_equal(answer.detail, 3);
 	assert_int_equal(uploads(s), 0);
-	/* Other bytes than the command says. */
+	/* The uploaded bytes do not match the command's checksum. */
 	upload(s, UPLOAD, text, LEN);
 	h.origin.seq = ++steps_seq;
 	h.upload_sum++;
 	assert_int_equal(put_text(s, &h, 1, "k").result, RESULT_UPLOAD_PARTS);
-	/* Its name stayed free. */
+	/* The failed attempts did not consume the sequence number. */
 	upload(s, UPLOAD, text, LEN);
 	h.origin.seq = ++steps_seq;
 	h.upload_sum--;
@@ -219,7 +219,7 @@ TEST(a_retry_with_an_upload_of_its_own_takes_effect_once)
 	h.origin.seq = ++steps_seq;
 	assert_true(put_text(s, &h, 1, "k").revision == first.revision);
 	assert_int_equal(uploads(s), 0);
-	/* Also when nothing came before it this time. */
+	/* The retry gets the cached result even if the blob is not uploaded again. */
 	h.origin.seq = ++steps_seq;
 	assert_true(put_text(s, &h, 1, "k").revision == first.revision);
 	upload(s, UPLOAD + 1, other, LEN);
@@ -232,7 +232,7 @@ TEST(a_retry_with_an_upload_of_its_own_takes_effect_once)
 	store_free(s);
 }
 
-/* What is due at this time goes. */
+/* Expire the objects that are due at now_ms, and return how many were removed. */
 static size_t expire(struct store *s, int64_t now_ms)
 {
 	const struct command_head h = head_at(now_ms);
@@ -259,7 +259,7 @@ TEST(what_a_dead_writer_left_goes)
 
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 0).result, RESULT_OK);
 	assert_int_equal(part(s, 3000, UPLOAD, text, LEN, 1).result, RESULT_OK);
-	/* Only a part says that the writer lives. */
+	/* Only a new part keeps an upload alive; a touch does not. */
 	buf_init(&b, COMMAND_MAX);
 	command_touch(&b, &h, &id, 1);
 	assert_int_equal(apply(s, &b).detail, 0);
@@ -267,7 +267,7 @@ TEST(what_a_dead_writer_left_goes)
 	assert_int_equal(expire(s, 1000 + UPLOAD_IDLE_MS), 0);
 	assert_int_equal(expire(s, 3000 + UPLOAD_IDLE_MS), 1);
 	assert_int_equal(store_bytes(s), empty);
-	/* Or it says so itself. */
+	/* The writer can also delete the upload explicitly. */
 	assert_int_equal(part(s, 70000, UPLOAD, text, LEN, 0).result, RESULT_OK);
 	assert_int_equal(
 	    run_head(s, &(struct command_head){.now_ms = 1}, COMMAND_UPLOAD_DELETE, UPLOAD, &none)
@@ -306,13 +306,13 @@ TEST(limits_count_a_text_once_and_from_its_first_part)
 	                 RESULT_VALUE_LIMIT);
 	limit(s, &(struct store_limits){.value_bytes = len, .session_bytes = len});
 	assert_int_equal(part(s, 1, UPLOAD, text, len + 1, 0).result, RESULT_VALUE_LIMIT);
-	/* There is room for it once. */
+	/* Leave capacity for exactly one copy of the blob. */
 	limit(s, &(struct store_limits){.bytes = store_bytes(s) + LEN + UPLOAD_OVERHEAD});
 	assert_int_equal(part(s, 1, UPLOAD, text, LEN + 1, 0).result, RESULT_STORE_LIMIT);
 	upload(s, UPLOAD, text, LEN);
 	assert_int_equal(part(s, 1, UPLOAD + 1, text, 1, 0).result, RESULT_STORE_LIMIT);
 	assert_int_equal(put_text(s, &h, 1, "k").result, RESULT_OK);
-	/* A session has a limit of its own. */
+	/* The per-session limit applies as well. */
 	limit(s, &(struct store_limits){.bytes = STORE_BYTES_MAX});
 	upload(s, UPLOAD, text, len);
 	h = taking(&id, text, len);
@@ -326,7 +326,7 @@ TEST(limits_count_a_text_once_and_from_its_first_part)
 TEST(a_session_has_room_for_twenty_snapshots)
 {
 	const struct session_id id = id_of(UPLOAD);
-	const size_t len = (1 << 20) / 3 * 4 + 100; /* 1 MiB in Base64, and what is said about it */
+	const size_t len = (1 << 20) / 3 * 4 + 100; /* 1 MiB in Base64, plus metadata */
 	uint8_t *text = text_of(len, 1);
 	struct store *s = founded();
 	char key[] = "a";
@@ -342,7 +342,7 @@ TEST(a_session_has_room_for_twenty_snapshots)
 	store_free(s);
 }
 
-/* One text in each place that may have a large one. */
+/* Store the blob in every kind of field that can hold one. */
 static void fill(struct store *s, const uint8_t *text, size_t len)
 {
 	const struct session_id id = id_of(UPLOAD);
@@ -382,7 +382,8 @@ static void assert_filled(const struct store *s, const uint8_t *text, size_t len
 	assert_whole(s);
 }
 
-/* Put an image together again that is complete but for its end. */
+/* Encode the snapshot into b and load it into a new store, adding the number of encoding steps to
+ * *steps. The caller still has to release the snapshot. */
 static struct store *loaded(struct image *im, struct buf *b, size_t *steps)
 {
 	struct store *s = founded();
@@ -426,7 +427,7 @@ TEST(every_text_may_be_large_and_images_have_it_as_it_was)
 	assert_filled(s, text, len);
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 1).result, RESULT_OK);
 	assert_int_equal(image_begin(s, &im), ST_OK);
-	/* What changes or goes costs no copy of what it was. */
+	/* Modifying or deleting a blob during a snapshot does not copy it. */
 	assert_int_equal(part(s, 1000, UPLOAD, text, LEN, 0).result, RESULT_OK);
 	h = head_at(3000);
 	buf_init(&b, COMMAND_MAX);
@@ -438,7 +439,7 @@ TEST(every_text_may_be_large_and_images_have_it_as_it_was)
 	copy = loaded(im, &b, &steps);
 	assert_true(steps > store_bytes(copy) / IMAGE_STEP_BYTES);
 	assert_filled(copy, text, len);
-	/* The upload goes on where it was. */
+	/* The upload resumes from its state at the time of the snapshot. */
 	assert_int_equal(part(copy, 1000, UPLOAD, text, LEN, 0).detail, 2);
 	image_end(im);
 	buf_close(&b);
@@ -447,7 +448,8 @@ TEST(every_text_may_be_large_and_images_have_it_as_it_was)
 	store_free(s);
 }
 
-/* Whoever made the chunk made the manifest as well. */
+/* The manifest matches the corrupted chunk, as it would if the sender produced both, so only the
+ * blob's own checksum can detect the error. */
 TEST(a_large_text_with_another_sum_is_not_loaded)
 {
 	const struct session_id id = id_of(UPLOAD);

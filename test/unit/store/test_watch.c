@@ -1,4 +1,4 @@
-/* The change feed: who watches an object hears of its changes, once a turn. */
+/* Tests for watches: a watcher is notified of changes to its object once per loop iteration. */
 #include "store/watch.h"
 
 #include <string.h>
@@ -12,7 +12,8 @@ static const struct session_attrs plain;
 struct seen {
 	struct watch watch;
 	unsigned told;
-	struct watches *again; /* note it again while it is told */
+	/* if not NULL, the callback signals another change on this set */
+	struct watches *again;
 };
 
 static void tell(struct watch *w)
@@ -70,7 +71,7 @@ TEST(each_change_is_told_once_a_turn_to_who_watches_it)
 	watch(w, &second, 2);
 	assert_int_equal(create(s, 1, &plain).result, RESULT_OK);
 	assert_int_equal(put(s, 1, &key).result, RESULT_OK);
-	assert_int_equal(first.told, 0); /* the turn is not over */
+	assert_int_equal(first.told, 0); /* notification is deferred */
 	assert_true(watches_waiting(w));
 	watches_tell(w, 9);
 	assert_int_equal(first.told, 1);

@@ -1,5 +1,5 @@
-/* What a server wants to see: headers, a file that is replaced, the form that asks for a token. How
- * tokens are renewed is in the lab: test_gateway_http.py. */
+/* Tests for upstream credentials: static headers, token file rotation and the OAuth token request
+ * form. Token renewal is covered by the lab test test_gateway_http.py. */
 #include "upstream/credentials.h"
 
 #include <stdio.h>
@@ -16,7 +16,7 @@ struct scene {
 	char why[CREDENTIALS_WHY_MAX];
 };
 
-/* As Kubernetes does it: another file in its place. */
+/* Replace the token file atomically with a new file, as Kubernetes does. */
 static void write_token(const struct scene *s, const char *text)
 {
 	char path[80];
@@ -44,7 +44,8 @@ static void end(struct scene *s)
 	(void)unlink(s->path);
 }
 
-/* The headers, or "" and its status. */
+/* Build the credential headers and assert the expected status. Returns them in a static buffer,
+ * which is empty unless the status is ST_OK. */
 static const char *put(struct scene *s, enum status expected)
 {
 	static char text[256];
@@ -71,7 +72,7 @@ TEST(a_file_with_a_token_is_read_again_when_it_is_another_one)
 	assert_string_equal(put(&s, ST_OK), "A: b\nAuthorization: Bearer one\n");
 	s.now_ms += CREDENTIALS_LOOK_MS;
 	assert_string_equal(put(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");
-	/* It is gone for a moment: what was good may be good. */
+	/* While the file is temporarily missing, the last valid token is used. */
 	assert_int_equal(unlink(s.path), 0);
 	s.now_ms += CREDENTIALS_LOOK_MS;
 	assert_string_equal(put(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");

@@ -1,5 +1,5 @@
-/* The file that names MCP servers: what is taken, what is passed over, what is refused; and which
- * of their names clients find. */
+/* Tests for the upstream configuration file (which entries are accepted, ignored or rejected), tool
+ * name filters and the assignment of processes to clients. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "upstream/credentials.h"
 #include "upstream/internal.h"
 
-#include "testing.h" /* after those that have a member "fail" */
+#include "testing.h" /* must follow headers with a struct member named "fail" */
 
 struct reading {
 	struct servers *servers;
@@ -39,7 +39,7 @@ static enum status read_text(struct reading *r, const char *text)
 	(void)close(fd);
 	st = servers_open(path, &(struct servers_options){0}, &ops, &r->servers, r->why);
 	(void)unlink(path);
-	/* Behind the file's name. */
+	/* Strip the file name from the start of the error message. */
 	if (strstr(r->why, path) != NULL)
 		memmove(r->why, r->why + strlen(path), strlen(r->why) - strlen(path) + 1);
 	return st;
@@ -175,9 +175,9 @@ static bool fits(const char *patterns, const char *name)
 	return does;
 }
 
-/* --- Who gets which process ------------------------------------------------------------------- */
+/* --- Assignment of processes to clients ------------------------------------------------------ */
 
-/* A server with one tool, which tells its process. */
+/* A shell script that implements an MCP server with one tool, which returns the server's PID. */
 static const char teller[] =
     "while read -r line; do\n"
     "  id=${line#*'\"id\":'}\n"
@@ -197,7 +197,7 @@ struct world {
 	uv_loop_t loop;
 	int64_t now_ms;
 	struct call call;
-	char said[512]; /* "": it was not answered yet */
+	char said[512]; /* empty until the call completes */
 };
 
 static int64_t world_now(void *arg)
@@ -274,8 +274,9 @@ static void begin(struct world *w)
 	begin_with_script(w, teller);
 }
 
-/* What the tool answers this client: the number of its process; *ret_noted: that it is a new one.
- */
+/* Call the tool as the client whose ID starts with the bytes client and sub_id, and return the PID
+ * of the process that served it. *ret_restarted is set to whether the result contains a restart
+ * notice. */
 static long call(struct world *w, uint8_t client, uint8_t more, bool *ret_noted)
 {
 	static const struct call_ops ops = {.end = on_end};
@@ -300,7 +301,7 @@ static void end(struct world *w)
 	servers_free(w->reading.servers);
 }
 
-/* Its session is over, or lives at another node. */
+/* Detach a client from the first upstream, as when its session ends or moves to another node. */
 static void forget(const struct reading *r, const struct call_owner *c)
 {
 	struct server *s = CONTAINER_OF(r->servers->servers.next, struct server, link);
@@ -320,7 +321,8 @@ TEST(each_client_has_a_process_until_he_leaves_it_alone)
 	one = call(&w, 1, 0, &noted);
 	two = call(&w, 2, 0, &noted);
 	assert_int_not_equal(one, two);
-	/* Who answers this has answered all that he was asked at his begin. */
+	/* Once a process has responded to these calls, it has also responded to all of its startup
+	 * requests. */
 	assert_int_equal(call(&w, 1, 0, &noted), one);
 	assert_int_equal(call(&w, 2, 0, &noted), two);
 	w.now_ms += SERVER_IDLE_MS - 1;
@@ -333,8 +335,8 @@ TEST(each_client_has_a_process_until_he_leaves_it_alone)
 	assert_int_not_equal(call(&w, 1, 0, &noted), one);
 	assert_true(noted);
 	(void)call(&w, 1, 0, &noted);
-	assert_false(noted); /* once is enough */
-	/* Whose session ended begins with a new one, and had none. */
+	assert_false(noted); /* the restart is reported only once */
+	/* After its session ends, a client gets a new process without a restart notice. */
 	one = call(&w, 1, 0, &noted);
 	forget(&w.reading, &first_one);
 	assert_int_not_equal(call(&w, 1, 0, &noted), one);
@@ -352,7 +354,7 @@ static int n_processes(const struct world *w)
 	return n;
 }
 
-/* The clock stands still, so a call that had to wait for servers_tick() would never return. */
+/* The clock is frozen, so a call that had to wait for servers_tick() would never return. */
 TEST(requested_responses_are_not_throttled)
 {
 	char script[1024];
@@ -409,12 +411,12 @@ TEST(there_are_not_more_processes_than_may_be)
 		(void)call(&w, 2, (uint8_t)i, &noted);
 	assert_int_equal(call(&w, 1, 0, &noted), one);
 	assert_int_equal(n_processes(&w), SERVER_INSTANCES_MAX);
-	(void)call(&w, 3, 0, &noted); /* instead of that of who waited longest, ... */
+	(void)call(&w, 3, 0, &noted); /* evicts the least recently used process */
 	assert_int_equal(n_processes(&w), SERVER_INSTANCES_MAX);
 	assert_int_equal(call(&w, 1, 0, &noted), one);
 	assert_false(noted);
 	(void)call(&w, 2, 1, &noted);
-	assert_true(noted); /* ... who hears of it */
+	assert_true(noted); /* the evicted client gets a restart notice */
 	end(&w);
 }
 

@@ -1,7 +1,8 @@
-/* The list of checks, how they are run, and how their findings are told.
+/* Runs the checks of `erlmcp-admin doctor` and prints their findings.
  *
- * Each is a process of its own: a name server that is cut off, a disk that hangs and a host that
- * drops packets take no longer than one of them, and who does not end in time is a finding. */
+ * The checks run concurrently, each in its own process, so that delays from an unreachable DNS
+ * server, a stalled disk or dropped packets do not add up. A check that times out is reported as a
+ * failure. */
 #include "cmd/admin/doctor/doctor.h"
 
 #include <errno.h>
@@ -23,15 +24,15 @@ enum {
 	FINDING_MAX = 1500,
 	TEXT_MAX = 16384,
 	HEAD = 22,
-	TASKS_MAX = 48, /* names and peers of 16 members, and the other checks */
-	PING_MS = 1000, /* this host's node */
-	ASK_MS = 1500,  /* ... and its explanation */
-	ALL_MS = 4300,  /* what has not ended by then does not answer: all is said within 5 s */
-	ORDER_MS = 300, /* what was found first waits so long for what belongs in front of it */
-	AGED_MS = 1000, /* a state that was told so long ago is looked at again */
+	TASKS_MAX = 48, /* DNS and peer checks for 16 members, plus the other checks */
+	PING_MS = 1000, /* for pinging the local node */
+	ASK_MS = 1500,  /* for the ping and the status query together */
+	ALL_MS = 4300,  /* for all checks, so that the command finishes within 5 s */
+	ORDER_MS = 300, /* longest time a finding is held back to keep the output in order */
+	AGED_MS = 1000, /* the node's status is fetched again once it is this old */
 };
 
-/* In this order: what comes first is often the cause of what comes later. */
+/* The checks in output order. An earlier failure is often the cause of later ones. */
 static const struct check {
 	const char *name;
 	void (*run)(struct doctor *d);
@@ -65,14 +66,14 @@ static const struct check {
 
 enum { CHECKS = sizeof checks / sizeof checks[0] };
 
-/* One run of a check. */
+/* One execution of a check in a child process. */
 struct task {
 	const struct check *check;
-	const char *subject;     /* a node; "" where there is none */
-	const struct doctor *of; /* what it begins with */
-	size_t taken;            /* bytes of its output that were read */
-	json_t *findings;        /* owned: not told yet */
-	int64_t found_ms;        /* when the first of them came */
+	const char *subject;     /* name of the node being checked, or "" */
+	const struct doctor *of; /* context that the child copies */
+	size_t taken;            /* bytes of child output parsed so far */
+	json_t *findings;        /* findings not yet printed; owned */
+	int64_t found_ms;        /* arrival time of the oldest unprinted finding */
 	bool over;
 };
 
@@ -126,7 +127,7 @@ static void print_finding(const json_t *f)
 	buf_close(&b);
 }
 
-/* To whoever waits at the terminal, and into the list of all. */
+/* Count the findings, print them unless --json was given, and move them to the overall list. */
 static void tell(struct doctor *d, json_t *findings)
 {
 	json_t *f;
@@ -162,7 +163,7 @@ static int conclude(const struct doctor *d)
 	return d->worst;
 }
 
-/* --- In a process of their own ------------------------------------------------------- */
+/* --- Child processes ------------------------------------------------------------------------- */
 
 static void put_line(int fd, const json_t *j)
 {
@@ -193,7 +194,8 @@ static void run_task(void *arg, int fd)
 	put_line(fd, here);
 }
 
-/* The node may have died with its socket left behind: it is asked once, quietly. */
+/* Write the local node's status to fd. A dead node may have left its socket behind, so ping it
+ * first, which fails without printing an error. */
 static void ask_node(void *arg, int fd)
 {
 	struct cli *c = arg;
@@ -212,7 +214,8 @@ static void ask_node(void *arg, int fd)
 	}
 }
 
-/* What this host's node says of itself now; NULL: it does not answer. */
+/* Fetch the local node's status in a child process. The caller owns the result. Returns NULL if the
+ * node does not respond in time. */
 static json_t *node_now(struct cli *c)
 {
 	const int64_t until_ms = aside_now_ms() + ASK_MS;
@@ -229,7 +232,7 @@ static json_t *node_now(struct cli *c)
 	return told;
 }
 
-/* --- All of them --------------------------------------------------------------------- */
+/* --- Running all checks ---------------------------------------------------------------------- */
 
 static void add_task(struct task *tasks, size_t *n, const struct doctor *d,
                      const struct check *check, const char *subject)
@@ -239,7 +242,7 @@ static void add_task(struct task *tasks, size_t *n, const struct doctor *d,
 		    .check = check, .subject = subject, .of = d, .findings = json_array()};
 }
 
-/* The members, or who is expected to be one. */
+/* Add one task per peer, using the expected members if the node's member list is unavailable. */
 static void add_peers(struct task *tasks, size_t *n, const struct doctor *d,
                       const struct check *check)
 {
@@ -277,7 +280,7 @@ static size_t make_tasks(struct task *tasks, const struct doctor *d)
 	return n;
 }
 
-/* Whole lines that came since the last look. */
+/* Parse the complete JSON lines that the child has written since the last call. */
 static void take_lines(struct doctor *d, struct task *t, const struct aside *a)
 {
 	const char *end;
@@ -300,7 +303,7 @@ static void take_lines(struct doctor *d, struct task *t, const struct aside *a)
 	t->over = a->fd < 0;
 }
 
-/* It did not end: that is what was found. */
+/* Record a failure for a check that did not finish in time. */
 static void give_up(struct doctor *d, struct task *t)
 {
 	d->check = t->check->name;
@@ -311,7 +314,7 @@ static void give_up(struct doctor *d, struct task *t)
 	t->over = true;
 }
 
-/* In their order, unless that would hold back for long what is known. */
+/* Print pending findings in check order, or out of order once they have waited REORDER_WAIT_MS. */
 static void tell_found(struct doctor *d, struct task *tasks, size_t n)
 {
 	bool in_order = true;
@@ -357,7 +360,7 @@ static void run_tasks(struct doctor *d, struct task *tasks, size_t n, int64_t un
 	tell_found(d, tasks, n);
 }
 
-/* Who was told first what has changed meanwhile is told that, too. */
+/* Report the node's state again if it changed while the checks were running. */
 static void look_again(struct doctor *d, int64_t told_ms)
 {
 	json_t *now = d->up && aside_now_ms() - told_ms >= AGED_MS ? node_now(d->c) : NULL;
@@ -401,7 +404,7 @@ int doctor_show(struct cli *c, int argc, char **argv)
 	struct doctor d = {.c = c, .all = json_array(), .json = cli_flag(argc, argv, "--json")};
 	int code = cli_load(c, CLI_SHOW);
 
-	/* Else it was told: it has not even a configuration to look at. */
+	/* If the configuration could not be loaded, cli_load() has printed the error. */
 	if (code == CLI_OK && d.all != NULL) {
 		examine(&d);
 		code = conclude(&d);

@@ -1,4 +1,4 @@
-/* Checks of this host: configuration, cookie, permissions, disk, the node itself. */
+/* Doctor checks of the local host: configuration, cookie, permissions, disk and node state. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,11 +14,11 @@
 #include "os/lockfile.h"
 
 enum {
-	COOKIE_SHORT = 16,        /* letters: 75 bits, if they are random */
-	SYNCS = 16,               /* enough to meet a slow one */
-	SYNC_BYTES = 4096,        /* as a small entry of the log */
-	SPACE_FAILURE_MIB = 64,   /* snapshots and the log's reserve do not fit */
-	SPACE_WARNING_MIB = 1024, /* what a busy log takes between snapshots, several times */
+	COOKIE_SHORT = 16,        /* 16 random letters provide 75 bits of entropy */
+	SYNCS = 16,               /* enough samples to catch a slow sync */
+	SYNC_BYTES = 4096,        /* comparable to a small Raft log entry */
+	SPACE_FAILURE_MIB = 64,   /* too little for snapshots and the log's reserved space */
+	SPACE_WARNING_MIB = 1024, /* several times the growth of a busy log between snapshots */
 	MIB = 1024 * 1024,
 };
 
@@ -62,7 +62,7 @@ const char *doctor_refuser(const struct doctor *d, const char *why)
 	return NULL;
 }
 
-/* The running node's may be another one than this shell's. */
+/* Report a cookie mismatch seen by the running node, whose cookie may differ from this shell's. */
 static void check_node_cookie(struct doctor *d)
 {
 	const char *refuser = doctor_refuser(d, "wrong_cookie");
@@ -158,7 +158,7 @@ static double now_ms(void)
 	return (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6;
 }
 
-/* The slowest of some small durable writes; < 0: errno says why not. */
+/* Time several small synced writes in dir and return the slowest, or -1 with errno set on error. */
 static double slowest_sync_ms(const char *dir)
 {
 	static const char page[SYNC_BYTES];
@@ -232,7 +232,7 @@ static void check_sync(struct doctor *d, const char *dir)
 		    SYNCS, worst, limit_ms);
 }
 
-/* Before the first start: the directory that will hold the data directory. */
+/* If the data directory does not exist yet, its closest existing ancestor is checked. */
 void doctor_disk(struct doctor *d)
 {
 	char dir[CLI_PATH_MAX];
@@ -253,9 +253,9 @@ void doctor_disk(struct doctor *d)
 		           "this leader refuses writes: a majority has no space in reserve");
 }
 
-/* --- The node ------------------------------------------------------------------------ */
+/* --- Node ------------------------------------------------------------------------------------ */
 
-/* Letter of the process's state, as ps(1) shows it; 0: it is not there. */
+/* Return the process's state letter as shown by ps(1), or 0 if the process does not exist. */
 static int process_state(long pid)
 {
 	char path[64];
@@ -275,7 +275,7 @@ static int process_state(long pid)
 	return behind == NULL || strlen(behind) < 3 ? 0 : behind[2];
 }
 
-/* The process is there, and does not answer. */
+/* Report a node whose process exists but does not respond. */
 static void say_silent(struct doctor *d, long pid)
 {
 	const int state = process_state(pid);
@@ -323,7 +323,6 @@ void doctor_node(struct doctor *d)
 	}
 }
 
-/* Only the running node knows them. */
 void doctor_alarms(struct doctor *d)
 {
 	const json_t *alarms = json_object_get(d->told, "alarms");

@@ -1,4 +1,4 @@
-/* What the files of the doctor share; nobody else includes it. */
+/* Private declarations shared by the source files of `erlmcp-admin doctor`. */
 #ifndef CMD_ADMIN_DOCTOR_INTERNAL_H
 #define CMD_ADMIN_DOCTOR_INTERNAL_H
 
@@ -12,28 +12,32 @@
 
 struct tool;
 
+/* State of one `erlmcp-admin doctor` run. Each child process works on its own copy. */
 struct doctor {
 	struct cli *c;
-	const char *check;   /* under way */
-	const char *subject; /* the node that it is about; "": none */
-	json_t *findings;    /* owned: what it found: {check, level, text, remedy} */
-	json_t *all;         /* owned: what was told */
-	bool json;           /* at the end, and nothing before */
-	int counts[3];       /* by level */
-	int worst;           /* DOCTOR_* */
-	bool up;             /* this host's node answers */
-	json_t *told;        /* owned: its explanation; NULL: it does not run */
-	struct tool *tool;   /* to ask the others; NULL: cannot be opened */
-	unsigned here;       /* voters that answered, this node included */
+	const char *check;   /* name of the running check */
+	const char *subject; /* name of the node being checked, or "" */
+	json_t *findings;    /* the running check's {check, level, text, remedy} objects; owned */
+	json_t *all;         /* findings collected from all checks; owned */
+	bool json;           /* print one JSON document at the end instead of text */
+	int counts[3];       /* number of findings per severity level */
+	int worst;           /* highest severity so far (DOCTOR_*) */
+	bool up;             /* the local node responds */
+	json_t *told;        /* the local node's `explain` output, or NULL if it is down; owned */
+	struct tool *tool;   /* client for querying peers, or NULL if it could not be opened */
+	unsigned here;       /* voters that responded, including the local node */
 };
 
-/* What was found. remedy: NULL where there is nothing to do. */
+/* Add a printf-style finding for the running check. level is DOCTOR_OK, DOCTOR_WARNING or
+ * DOCTOR_FAILURE. remedy is the suggested fix, or NULL if no action is needed. */
 void doctor_say(struct doctor *d, int level, const char *remedy, const char *fmt, ...) PRINTF(4, 5);
 
-/* The first member that refuses the running node, or is refused, for this reason; NULL: nobody. */
+/* Return the name of the first voter whose connection with the local node was rejected, by either
+ * side, for the given reason (such as "wrong_cookie"), or NULL if there is none. The name is
+ * borrowed from d. */
 const char *doctor_refuser(const struct doctor *d, const char *why);
 
-/* Of a check that does not end in time. */
+/* The finding and suggested fix that are reported when a check times out. */
 struct doctor_late {
 	const char *text;
 	const char *remedy;
@@ -43,19 +47,43 @@ struct doctor_late {
 	"look at its mount and its server, and into the log of the system (dmesg); the node " \
 	"catches up by itself when the disk answers"
 
-/* The checks, by file: doctor.c's table names them. */
+/* Report the configuration's errors and warnings as findings in d. */
 void doctor_configuration(struct doctor *d);
+
+/* Check that the Erlang cookie is set and long enough, and that no peer has a different one. */
 void doctor_cookie(struct doctor *d);
+
+/* Check the permissions of the data directory, the log directory and the cookie file. */
 void doctor_permissions(struct doctor *d);
+
+/* Check free space, free inodes and fdatasync() latency on the data directory's file system. */
 void doctor_disk(struct doctor *d);
+
+/* Report the local node's cluster state or, if it does not respond, the state of its process. */
 void doctor_node(struct doctor *d);
+
+/* Report each active alarm of the local node as a failure. Alarms are only known while the node is
+ * running. */
 void doctor_alarms(struct doctor *d);
+
+/* Check that the node's open file limit allows the configured number of HTTP connections. */
 void doctor_limits(struct doctor *d);
+
+/* Check that the host name of d->target_node resolves, and warn if the lookup is slow. */
 void doctor_names(struct doctor *d);
+
+/* If the node is not running, check that its distribution and client ports are free. */
 void doctor_ports(struct doctor *d);
+
+/* Check that the local Erlang port mapper (EPMD) responds, and that the node is registered with it
+ * if it is running. */
 void doctor_epmd(struct doctor *d);
+
+/* Check the connectivity, version and clock offset of the peer d->target_node. Sets
+ * d->reachable_voters to 1 if it is a voter and responds. */
 void doctor_peers(struct doctor *d);
-/* With the answers of all others. */
+/* Check that enough voters responded to form a quorum. Must run after all peer checks have
+ * finished. */
 void doctor_quorum(struct doctor *d);
 
 #endif

@@ -13,8 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
-/* What tunnels leave of 1500 bytes: PPPoE, VXLAN, WireGuard, several of them, and the least that
- * IPv6 allows. */
+/* Common MTUs, largest first. They include those of PPPoE, VXLAN, WireGuard and nested tunnels over
+ * Ethernet, and the IPv6 minimum. */
 static const unsigned sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
                                  1400, 1380, 1350, 1300, 1280, 1200, 576};
 
@@ -22,7 +22,7 @@ enum {
 	SIZES = sizeof sizes / sizeof sizes[0],
 	PACKET_MAX = 9000,
 	CONNECT_MS = 300,
-	ARRIVE_MS = 300, /* a few repetitions, too */
+	ARRIVE_MS = 300, /* allows for a few retransmissions */
 	LOOK_MS = 20,
 	TCP_HEADER = 20,
 	TIMESTAMPS = 12,
@@ -51,7 +51,8 @@ static int connect_soon(const struct addrinfo *at)
 	return fd;
 }
 
-/* Whoever is called gets a length that is never reached, and zeros. */
+/* Send a probe: zeros after a length prefix so large that the receiver never sees a complete
+ * message. */
 static void send_packet(int fd, unsigned bytes)
 {
 	static const char content[PACKET_MAX] = {'\xff', '\xff'};
@@ -59,7 +60,7 @@ static void send_packet(int fd, unsigned bytes)
 	(void)send(fd, content, bytes, MSG_NOSIGNAL);
 }
 
-/* Acknowledged, or answered in any way. */
+/* Return true if the probe was acknowledged or the peer responded in any way. */
 static bool has_arrived(int fd)
 {
 	struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -75,7 +76,7 @@ static void pause_ms(long ms)
 	(void)nanosleep(&pause, NULL);
 }
 
-/* The interface that has this connection's own address. */
+/* Find the name of the interface that has the socket's local address. */
 static void name_device(int fd, char ret[64])
 {
 	struct sockaddr_storage own = {0};
@@ -100,7 +101,7 @@ static void name_device(int fd, char ret[64])
 	freeifaddrs(all);
 }
 
-/* What this host believes to be possible there. */
+/* Return the kernel's path MTU estimate for the socket, or 0 if it is unknown. */
 static unsigned own_size(int fd, int family)
 {
 	int mtu = 0;

@@ -1,17 +1,19 @@
-/* How large packets may be on the way to another host. */
+/* Measures the path MTU to another host. */
 #ifndef CMD_ADMIN_DOCTOR_MTU_H
 #define CMD_ADMIN_DOCTOR_MTU_H
 
 #include <netdb.h>
 
+/* Result of probing the path MTU to a host. Sizes are in bytes and include the IP header. */
 struct passing {
-	unsigned most;   /* bytes of the largest packet that arrived; 0: none did */
-	unsigned own;    /* what this host sends */
-	char device[64]; /* through which; "": unknown */
+	unsigned most;   /* largest packet that arrived, or 0 if none did */
+	unsigned own;    /* MTU that the local kernel assumes for the route */
+	char device[64]; /* outgoing interface, or "" if unknown */
 };
 
-/* Sends one packet of each of some usual sizes to somebody who listens there, and sees which ones
- * are acknowledged. Takes half a second. */
+/* Estimate the path MTU to the TCP listener at addr by sending one packet of each common size and
+ * checking which are acknowledged. Blocks for up to about half a second. *ret is zeroed if
+ * connecting times out. */
 void doctor_size(const struct addrinfo *at, struct passing *ret);
 
 #endif

@@ -1,4 +1,4 @@
-/* Checks of the way to the others: names, ports, EPMD, peers with their clocks and versions,
+/* Doctor checks of the network: DNS, ports, EPMD, peers (including clocks and versions) and
  * quorum. */
 #include <errno.h>
 #include <inttypes.h>
@@ -23,12 +23,13 @@
 #include "net/socket.h"
 
 enum {
-	NAMES_MAX = 64,    /* nodes of one host */
-	CONNECT_MS = 2000, /* as long as a person waits for a host that drops packets */
-	ASK_MS = 2000, /* a long answer, when short ones come: a path that loses large packets */
-	SLOW_NAME_MS = 500,       /* a reconnection must not wait for a name server */
-	CLOCK_WARNING_MS = 500,   /* logs of two nodes cannot be read together */
-	CLOCK_FAILURE_MS = 60000, /* certificates and times to live are wrong */
+	NAMES_MAX = 64,    /* maximum nodes per host */
+	CONNECT_MS = 2000, /* bounds the user's wait for a host that drops packets */
+	/* a timeout after a successful ping suggests that large packets are dropped */
+	ASK_MS = 2000,
+	SLOW_NAME_MS = 500,       /* slower lookups delay reconnection */
+	CLOCK_WARNING_MS = 500,   /* skew that makes logs hard to correlate between nodes */
+	CLOCK_FAILURE_MS = 60000, /* skew that affects certificate validity and TTLs */
 	ANSWER_MAX = 1 << 20,
 };
 
@@ -47,10 +48,10 @@ static const char *host_of(const char *node)
 	return at == NULL ? node : at + 1;
 }
 
-/* --- Names --------------------------------------------------------------------------- */
+/* --- DNS ------------------------------------------------------------------------------------- */
 
-/* For so long the node has not heard it, which it once did; negative: it never did, or is not
- * there. */
+/* Return the time since the local node last had contact with a peer, or -1 if it never had or is
+ * not running. */
 static double silent_ms(const struct doctor *d, const char *node)
 {
 	const json_t *m;
@@ -65,8 +66,8 @@ static double silent_ms(const struct doctor *d, const char *node)
 	return -1;
 }
 
-/* Whose name was right yesterday has not changed it: in a network of containers, the name of one
- * that stopped is not known. */
+/* Report a failed DNS lookup. If the peer was reachable before, its name is correct: container
+ * networks stop resolving the name of a stopped container. */
 static void say_unknown(struct doctor *d, const char *node, int why)
 {
 	const double silent = silent_ms(d, node);
@@ -90,7 +91,7 @@ static void say_unknown(struct doctor *d, const char *node, int why)
 		           "%s: %s", host_of(node), gai_strerror(why));
 }
 
-/* "10.0.0.1, fd00::1" */
+/* Append the addresses as a comma-separated list, such as "10.0.0.1, fd00::1". */
 static void list_addresses(const struct addrinfo *found, struct buf *b)
 {
 	struct address_list list;
@@ -147,7 +148,7 @@ static bool is_free(const char *interface, uint16_t port)
 	return true;
 }
 
-/* A running node has its port: EPMD and the others tell. */
+/* A running node has already bound its port, which the EPMD and peer checks cover. */
 void doctor_ports(struct doctor *d)
 {
 	const struct node_config *v = &d->c->config.values;
@@ -175,7 +176,8 @@ void doctor_ports(struct doctor *d)
 
 /* --- EPMD ---------------------------------------------------------------------------- */
 
-/* The port under which the EPMD of a host knows this node; 0: it does not. -1: no EPMD there. */
+/* Look up a node's port in the EPMD on host. Returns 0 if the node is not registered, or -1 if EPMD
+ * is unreachable. */
 static int port_at(struct doctor *d, const char *host, const char *node)
 {
 	struct net_name *names = calloc(NAMES_MAX, sizeof *names);
@@ -199,7 +201,7 @@ static int port_of(struct doctor *d, const char *node)
 	return port_at(d, host_of(node), node);
 }
 
-/* This host's EPMD is here even when the host's own name is not known. */
+/* Falls back to the loopback address, since the local host name may not resolve. */
 void doctor_epmd(struct doctor *d)
 {
 	const struct node_config *v = &d->c->config.values;
@@ -260,7 +262,7 @@ static enum status connect_at(const union address *to, int patience_ms)
 	return error == ETIMEDOUT ? ST_TIMEOUT : ST_REFUSED;
 }
 
-/* As nodes do: whoever answers first. */
+/* Test a TCP connection to host. Like a node, try its addresses until one accepts. */
 static enum status connect_to(const char *host, int port)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -279,7 +281,8 @@ static enum status connect_to(const char *host, int port)
 	return st;
 }
 
-/* pings: it knows our cookie, and small packets arrive. */
+/* Fetch a peer's status, which the caller owns, or return NULL on failure. *ret_ping_ok is true if
+ * the cookies match and small packets arrive. *ret_ahead_ms is the peer's wall clock minus ours. */
 static json_t *ask_peer(struct doctor *d, const char *node, bool *ret_pings, double *ret_ahead_ms)
 {
 	struct remote_call call = {.node = node,
@@ -300,7 +303,8 @@ static json_t *ask_peer(struct doctor *d, const char *node, bool *ret_pings, dou
 	call.args = &json;
 	*ret_pings = tool_ping(d->tool, node);
 	if (!*ret_pings)
-		goto out; /* so that the connection is there when the clock is read */
+		/* the ping also keeps connection setup out of the clock measurement */
+		goto out;
 	begin = now_ms(CLOCK_REALTIME);
 	if (remote_text(d->tool, &call, &b) == ST_OK) {
 		end = now_ms(CLOCK_REALTIME);
@@ -340,7 +344,7 @@ static void check_software(struct doctor *d, const char *node, const char *softw
 		           ERLMCP_VERSION);
 }
 
-/* It answers short questions and no long one. */
+/* Diagnose the path MTU to a peer that responds to pings but whose large replies are lost. */
 static void say_large(struct doctor *d, const char *node, int port)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -375,7 +379,7 @@ static void say_large(struct doctor *d, const char *node, int port)
 	    node, p.most, p.own);
 }
 
-/* Link, handshake, version, clock of one of them; true when it answers. */
+/* Check one peer's connectivity, handshake, version and clock. Returns true if it responds. */
 static bool check_peer(struct doctor *d, const char *node)
 {
 	const int port = port_of(d, node);
@@ -441,7 +445,7 @@ void doctor_peers(struct doctor *d)
 		return;
 	}
 	d->here = check_peer(d, subject);
-	/* A standby has no say. */
+	/* A standby does not count toward the quorum. */
 	if (votes != NULL && d->here) {
 		d->here = 0;
 		json_array_foreach (votes, i, m)

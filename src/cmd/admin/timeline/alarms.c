@@ -1,10 +1,11 @@
-/* The alarms of a story, each from its raising to its end. What several nodes say, or one says
- * again, is said once. */
+/* Collects the alarms in a timeline and the periods in which they were active. Identical alarms,
+ * repeated or from several nodes, are merged. */
 #include <string.h>
 
 #include "cmd/admin/timeline/incident.h"
 
-/* An end has only the subject of the text. */
+/* Return true if e clears the raised alarm. A clear event carries only a prefix of the alarm's
+ * message. */
 static bool is_end_of(const struct incident_event *e, const struct incident_event *raised)
 {
 	const char *subject = incident_text_of(e, "why");
@@ -14,7 +15,7 @@ static bool is_end_of(const struct incident_event *e, const struct incident_even
 	       strncmp(incident_text_of(raised, "why"), subject, strlen(subject)) == 0;
 }
 
-/* As the process that raised it tells. */
+/* Determine how long an alarm was active from the later events of the process that raised it. */
 static struct incident_alarm follow(const struct incident *s, const struct incident_event *raised)
 {
 	struct incident_alarm a = {
@@ -49,7 +50,7 @@ static void merge(struct incident_alarm *known, const struct incident_alarm *lat
 	known->over = later->over;
 }
 
-/* The one that ended first goes. */
+/* Drop the alarm that ended earliest. */
 static void make_room(struct incident_alarms *all)
 {
 	size_t first = 0;

@@ -1,18 +1,18 @@
-/* All events on the clock of one node. */
+/* Converts the timestamps of all events to the clock of one reference node. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cmd/admin/timeline/incident.h"
 
-enum { EDGE_US = 60000000 }; /* a measurement may be so much older than the first event */
+enum { EDGE_US = 60000000 }; /* how far a sample may lie outside a node's recorded time range */
 
-/* How the clock of one node differs from that of another, at some time. */
+/* One measurement of the offset between the clocks of nodes a and b. */
 struct measure {
 	size_t a;
 	size_t b;
 	unsigned epoch_a;
-	int64_t at_us;     /* by a's clock */
-	int64_t offset_us; /* b's minus a's */
+	int64_t at_us;     /* time of the measurement, on node a's clock */
+	int64_t offset_us; /* node b's clock minus node a's */
 	int64_t error_us;
 };
 
@@ -22,7 +22,7 @@ struct clocks {
 	size_t n;
 };
 
-/* Where the clock of a machine's last boot has been seen. */
+/* Range of CLOCK_BOOTTIME values observed on a node since its host last booted. */
 struct span {
 	int64_t first_us;
 	int64_t last_us;
@@ -73,7 +73,7 @@ static void add_recorded(struct clocks *c, const struct span spans[])
 	}
 }
 
-/* Whoever asked both knows how they differ. */
+/* Add a sample for each pair of queried nodes, derived from their offsets to our own clock. */
 static void add_asked(struct clocks *c)
 {
 	const struct incident *s = c->s;
@@ -99,7 +99,8 @@ static int64_t apart(int64_t x, int64_t y)
 	return x > y ? x - y : y - x;
 }
 
-/* The time on b's clock when a's is at_us, with the least error. -1: not measured. */
+/* Convert at_us from node a's clock to node b's in *ret, using the most accurate sample. Returns
+ * the uncertainty in microseconds, or -1 if there is no sample. */
 static int64_t convert(const struct clocks *c, size_t a, size_t b, int64_t at_us, int64_t *ret)
 {
 	int64_t best = -1;
@@ -121,7 +122,7 @@ static int64_t convert(const struct clocks *c, size_t a, size_t b, int64_t at_us
 	return best;
 }
 
-/* The same by way of a third one. */
+/* Like convert_direct(), but go through a third node if there is no direct sample. */
 static int64_t convert_by(const struct clocks *c, size_t a, size_t b, int64_t at_us, int64_t *ret)
 {
 	int64_t best = convert(c, a, b, at_us, ret);
@@ -160,7 +161,7 @@ static void map_event(const struct clocks *c, struct incident *s, struct inciden
 		        : s->nodes[e->node].worst_us;
 }
 
-/* Who saw most of it, if the first one did not record anything. */
+/* Choose the reference node: the first node or, if it has no events, the one with the most. */
 static size_t choose_reference(const struct incident *s)
 {
 	size_t best = 0;

@@ -1,11 +1,11 @@
-/* The story as one page that needs nothing else: the same picture as a node's live page draws
- * (dashboard/lanes.js), and all events under it. */
+/* Renders the timeline as a self-contained HTML page: the same chart as on the dashboard
+ * (dashboard/lanes.js), followed by all events. */
 #include <string.h>
 
 #include "cmd/admin/timeline/incident.h"
 #include "dashboard/web.h"
 
-/* No text in it may end the script element that it stands in. */
+/* Append JSON with '<' escaped, so that it cannot close the enclosing script element. */
 static void put_data(struct buf *b, const struct buf *json)
 {
 	for (size_t i = 0; i < json->len; i++) {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* --- Taking in ----------------------------------------------------------------------- */
+/* --- Parsing --------------------------------------------------------------------------------- */
 
 void incident_init(struct incident *s)
 {
@@ -61,10 +61,12 @@ const char *incident_text_of(const struct incident_event *e, const char *key)
 	return text == NULL ? "" : text;
 }
 
-/* No clock, count or term is beyond that: sums of some of them stay in range. */
+/* Read a JSON integer, clamped so that adding a few such values cannot overflow. No valid time,
+ * count or term exceeds the limit. */
 static int64_t bounded(const json_t *v)
 {
-	const int64_t max = 1000000000000000; /* microseconds of 31 years, milliseconds of 31,000 */
+	/* 31 years in microseconds, 31,000 in milliseconds */
+	const int64_t max = 1000000000000000;
 	const int64_t value = json_integer_value(v);
 
 	if (value > max)
@@ -82,7 +84,8 @@ bool incident_is(const struct incident_event *e, const char *event)
 	return strcmp(incident_text_of(e, "event"), event) == 0;
 }
 
-/* The first line of a node's answer: it has no event. */
+/* Parse the header line of a node's response, which holds its name and clock instead of an
+ * event. */
 static int take_header(struct incident *s, const json_t *j)
 {
 	const char *name = json_string_value(json_object_get(j, "node"));
@@ -93,7 +96,8 @@ static int take_header(struct incident *s, const json_t *j)
 	return at;
 }
 
-/* An earlier file is of the same node: which one it is stands in a start record. */
+/* Copy the first node name in a recording to ret, or return NULL if there is none. The name comes
+ * from a start record and also applies to the files before it. */
 static const char *name_in(const char *text, size_t len, char *ret, size_t cap)
 {
 	static const char key[] = "\"node\":\"";
@@ -125,14 +129,15 @@ static void take_record(struct incident *s, size_t node, json_t *j)
 	    .record = j, .node = node, .order = s->n_events, .error_us = -1};
 	e->boot_us = incident_int_of(e, "boot_us");
 	e->wall_ms = incident_int_of(e, "wall_ms");
-	/* The clock of a machine that was booted anew begins anew. */
+	/* CLOCK_BOOTTIME going backward means that the host rebooted. */
 	if (s->nodes[node].n_events > 0 && e->boot_us < (e - 1)->boot_us && (e - 1)->node == node)
 		s->nodes[node].epoch++;
 	e->epoch = s->nodes[node].epoch;
 	s->nodes[node].n_events++;
 }
 
-/* What a full disk or a crash cut short has the next record on its line. */
+/* Parse the last record on a line. A record truncated by a crash or a full disk has no newline, so
+ * the next one follows it directly. */
 static json_t *load_line(const char *line, size_t len)
 {
 	static const char head[] = "{\"event\":";
@@ -176,7 +181,7 @@ int incident_add(struct incident *s, const struct buf *text, const char *fallbac
 	return node;
 }
 
-/* --- Looking at it ------------------------------------------------------------------- */
+/* --- Filtering and describing events --------------------------------------------------------- */
 
 int64_t incident_wall_ms(const struct incident *s, int64_t at_us)
 {
@@ -262,7 +267,7 @@ static void describe_turned(const struct incident *s, const struct incident_even
 		           incident_text_of(e, "why"));
 }
 
-/* Recorders of before do not say whether the node obeyed. */
+/* Older recordings lack the "force" field, which indicates whether the node really shut down. */
 static void describe_shutdown(const struct incident *s, const struct incident_event *e,
                               struct buf *b)
 {
@@ -319,7 +324,7 @@ void incident_describe(const struct incident *s, const struct incident_event *e,
 	describe_other(s, e, b);
 }
 
-/* --- Take-overs ---------------------------------------------------------------------- */
+/* --- Leader changes -------------------------------------------------------------------------- */
 
 static bool leads(const struct incident *s, const struct incident_event *e)
 {
@@ -327,7 +332,7 @@ static bool leads(const struct incident *s, const struct incident_event *e)
 	       strcmp(incident_text_of(e, "peer"), s->nodes[e->node].name) == 0;
 }
 
-/* The election before this one; n_events: not recorded. */
+/* Return the index of the election preceding the given one, or n_events if none was recorded. */
 static size_t leader_before(const struct incident *s, size_t at)
 {
 	const int64_t term = incident_int_of(&s->events[at], "term");
@@ -357,7 +362,8 @@ bool incident_takeover(const struct incident *s, size_t *at, struct incident_tak
 		    .term = incident_int_of(e, "term"),
 		    .error_us = -1,
 		};
-		/* Its last fence since it led, until it serves again. */
+		/* Find the last time the previous leader was fenced between its election and
+		 * serving again. */
 		for (size_t i = before; i < s->n_events; i++) {
 			const struct incident_event *f = &s->events[i];
 

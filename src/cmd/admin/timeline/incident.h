@@ -1,15 +1,16 @@
-/* One story out of the flight recorders of several nodes.
+/* Merges the flight recorders of several nodes into one incident timeline.
  *
- * Every node records on its own CLOCK_BOOTTIME. Heartbeats measured how those clocks differ and
- * the recorders hold the results, as does whoever asks the nodes now; so all events are put on
- * one clock, each with its uncertainty. Then they are ordered by time, but never against cause
- * and effect: what a node did stays in its order; a vote comes before the election that it
- * decided, an election before whoever follows or is confirmed by its winner; a start before
- * others hear of it. What is not known to cause each other is ordered by time alone, and may be
- * wrong within the uncertainty.
+ * Each node timestamps events with its own CLOCK_BOOTTIME. The offsets between these clocks are
+ * measured by heartbeats, which the recorders store, and when the nodes are queried. They are used
+ * to convert every event to one reference clock, with an uncertainty.
  *
- * Older than the last boot of a machine, or without any measurement, only wall clocks are left:
- * such events have no known uncertainty. */
+ * Events are then sorted by time, subject to causality: each node's events keep their order, a vote
+ * precedes the election it decided, an election precedes nodes following or being confirmed by the
+ * winner, and a node starts before it becomes reachable. The order of events with no known causal
+ * relation may be wrong within their uncertainty.
+ *
+ * Events from before a host's last boot, or with no offset measurement, fall back to wall-clock
+ * time and have an unknown uncertainty. */
 #ifndef CMD_ADMIN_TIMELINE_INCIDENT_H
 #define CMD_ADMIN_TIMELINE_INCIDENT_H
 
@@ -21,154 +22,187 @@
 #include "cluster/limits.h"
 
 enum {
-	INCIDENT_NODES_MAX = 32,      /* members, and those that were */
+	INCIDENT_NODES_MAX = 32,      /* current and former members */
 	INCIDENT_EVENTS_MAX = 400000, /* 32 recorders of two files each */
-	INCIDENT_ALARMS_MAX = 20,     /* a ticket holds no more */
-	INCIDENT_TURN_US = 50000,     /* what happens is recorded at the end of a turn of the node's
-	                              loop:     its effects elsewhere may be recorded so much sooner */
+	INCIDENT_ALARMS_MAX = 20,     /* keeps the summary short enough for a ticket */
+	/* events are recorded at the end of a loop iteration, so other nodes may record their
+	 * effects this much earlier */
+	INCIDENT_TURN_US = 50000,
 };
 
+/* Origin of a node's events: none (it did not respond), the running node, or a recorder file. */
 enum incident_source { INCIDENT_SILENT, INCIDENT_LIVE, INCIDENT_FILE };
 
+/* A node in an incident timeline, with what is known about its clock. */
 struct incident_node {
 	char name[NODE_NAME_MAX];
 	enum incident_source source;
-	int64_t boot_us;   /* its clock when it was asked; 0: not asked */
-	int64_t offset_us; /* that minus the asker's */
-	int64_t error_us;  /* of the offset; -1: not measured */
-	int64_t worst_us;  /* largest uncertainty of its events; -1: some have none */
-	unsigned epoch;    /* boots of its machine, less one */
+	int64_t boot_us;   /* its CLOCK_BOOTTIME when queried, or 0 if not queried */
+	int64_t offset_us; /* its CLOCK_BOOTTIME minus ours */
+	int64_t error_us;  /* uncertainty of offset_us, or -1 if not measured */
+	int64_t worst_us;  /* largest uncertainty of its events, or -1 if any is unknown */
+	unsigned epoch;    /* number of host reboots seen in its events */
 	size_t n_events;
 };
 
+/* One flight recorder event, with its original timestamps and its time on the reference clock. */
 struct incident_event {
 	json_t *record; /* owned */
 	size_t node;
-	size_t order;   /* as it was read */
-	unsigned epoch; /* of its node */
+	size_t order;   /* position in the input */
+	unsigned epoch; /* number of host reboots seen before this event */
 	int64_t boot_us;
 	int64_t wall_ms;
-	int64_t at_us;    /* on the reference node's clock */
-	int64_t error_us; /* -1: unknown */
-	bool late;        /* its cause is later by the clocks, beyond their uncertainty */
+	int64_t at_us;    /* time on the reference node's clock */
+	int64_t error_us; /* uncertainty of at_us, or -1 if unknown */
+	bool late;        /* timestamped before its cause by more than the uncertainty */
 };
 
-/* One leader took over from another. */
+/* A change of Raft leadership from one node to another. */
 struct incident_takeover {
-	size_t event; /* the winner's */
-	size_t from;  /* node that led before */
+	size_t event; /* index of the new leader's election event */
+	size_t from;  /* node index of the previous leader */
 	int64_t term;
-	int64_t margin_us; /* from its fence to the winner's election */
-	int64_t error_us;  /* -1: unknown */
-	bool fenced;       /* there was a fence; else it had stopped, or handed over */
+	int64_t margin_us; /* time from the previous leader's fencing to the election */
+	int64_t error_us;  /* uncertainty of margin_us, or -1 if unknown */
+	bool fenced;       /* false if the previous leader stopped or transferred leadership */
 };
 
+/* A timeline merged from the flight recorders of several nodes, and the filters for displaying
+ * it. */
 struct incident {
 	struct incident_node nodes[INCIDENT_NODES_MAX];
 	size_t n_nodes;
-	struct incident_event *events; /* owned; after incident_order() in the order of the story */
+	struct incident_event *events; /* owned; sorted by incident_sort() */
 	size_t n_events;
 	size_t cap;
-	size_t reference;     /* node whose clock it is */
-	int64_t wall_base_us; /* wall clock of the reference minus that clock */
-	int64_t since_ms;     /* what is shown begins here */
-	int only;             /* node that is shown; -1: all */
+	size_t reference;     /* index of the node that provides the reference clock */
+	int64_t wall_base_us; /* added to a reference time to get wall-clock time */
+	int64_t since_ms;     /* hide events before this Unix time */
+	int only;             /* index of the only node to show, or -1 for all */
 };
 
+/* Initialize an empty timeline. Release it with incident_close(). */
 void incident_init(struct incident *s);
+
+/* Free the timeline's events and zero the struct. */
 void incident_close(struct incident *s);
 
-/* The node of this name, added when it is new. -1: too many. */
+/* Return the index of the named node, adding it to the timeline if needed. Returns -1 if the node
+ * table is full. */
 int incident_node(struct incident *s, const char *name);
 
-/* Take in what a node said (node_flight_text()) or a recorder's file holds. fallback: its name
- * when the text does not say it. Returns the node; -1: too many. Lines that make no sense are
- * left out. */
+/* Add one node's events to the timeline. text holds JSON lines from node_flight_text() or a flight
+ * recorder file; malformed lines are skipped. default_name is used if the text does not name the
+ * node. Returns the node's index, or -1 if the node table is full. */
 int incident_add(struct incident *s, const struct buf *text, const char *fallback,
                  enum incident_source source);
 
-/* Put all on one clock and in order. ST_NOMEM. */
+/* Convert all events to the reference clock and sort them by time and causality. Also renumbers the
+ * nodes by name. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status incident_order(struct incident *s);
 
-/* What is to be shown of it. */
+/* Return true if an event passes the timeline's node and time filters. The internal "clock" and
+ * "seen" events are always hidden. */
 bool incident_shows(const struct incident *s, const struct incident_event *e);
 
-/* Fields of a record; "" or 0 when it has none. */
+/* Return a string field of the event's record, or "" if it is missing. The string is borrowed from
+ * the event. */
 const char *incident_text_of(const struct incident_event *e, const char *key);
+
+/* Return an integer field of the event's record, clamped to +/-10^15, or 0 if it is missing. */
 int64_t incident_int_of(const struct incident_event *e, const char *key);
+
+/* Return true if the event has the given type, such as "vote" or "alarm". */
 bool incident_is(const struct incident_event *e, const char *event);
 
-/* Milliseconds since the epoch, by the reference's wall clock. */
+/* Convert a time on the reference clock to Unix time in milliseconds, according to the reference
+ * node's wall clock. */
 int64_t incident_wall_ms(const struct incident *s, int64_t at_us);
 
-/* What happened, in words. */
+/* Append a human-readable description of the event to b. */
 void incident_describe(const struct incident *s, const struct incident_event *e, struct buf *b);
 
-/* Find the next take-over from event *at on; false: there is none. */
+/* Find the next leader change at or after event index *cursor, store it in *ret and advance the
+ * cursor. Returns false if there are no more. */
 bool incident_takeover(const struct incident *s, size_t *at, struct incident_takeover *ret);
 
-/* A node at one moment of the story. */
+/* The state of a node at one point in the timeline. */
 struct incident_standing {
 	bool runs;
-	bool ending; /* it was told to stop: what it says until its next start is of no account */
-	bool well;   /* serving, with everybody in sight */
-	bool serves; /* perhaps without some */
-	bool waits;  /* what it has stored is not committed */
+	bool ending; /* shutting down; state changes are ignored until it restarts */
+	bool well;   /* serving, with all members reachable */
+	bool serves; /* serving, possibly degraded */
+	bool waits;  /* has stored entries that are not being committed */
 };
 
-/* How far incident_trouble() is; zeroed: at the beginning. */
+/* Iterator for incident_next_disruption(). Zero it to start at the first event. */
 struct incident_troubles {
 	size_t at;
 	struct incident_standing nodes[INCIDENT_NODES_MAX];
 };
 
-/* A time in which not all was well. */
+/* A period in which a node was degraded or not serving, or writes were stalled. */
 struct incident_trouble {
-	size_t first; /* events [first, end) */
+	size_t first; /* covers the event indexes [first, end) */
 	size_t end;
 	int64_t from_us;
 	int64_t to_us;
-	int64_t unserved_us; /* of these nobody served */
-	int64_t waited_us;   /* of these writes waited at a node that served */
-	bool unserved;       /* at its last event nobody serves */
-	bool waiting;        /* ... writes wait */
-	bool founding;       /* nobody had served before */
+	int64_t unserved_us; /* total time in which no node was serving */
+	int64_t waited_us;   /* total time in which writes were stalled on a serving node */
+	bool unserved;       /* no node was serving at the last event */
+	bool waiting;        /* writes were stalled at the last event */
+	bool founding;       /* initial startup: no node had served before */
 	bool over;
 };
 
-/* summary.c: the next one; false: that was all. */
+/* Store the next period of degraded or interrupted service in *ret and advance the iterator. The
+ * timeline must be sorted. Returns false if there are no more. */
 bool incident_trouble(const struct incident *s, struct incident_troubles *t,
                       struct incident_trouble *ret);
-/* In a sentence. from_us becomes that of its first sign. */
+/* Append a one-sentence summary of the disruption's cause and impact to b. Also sets t->from_us to
+ * the time of the first symptom. */
 void incident_tell_trouble(const struct incident *s, struct incident_trouble *t, struct buf *b);
 
+/* End time of an alarm that is still active. */
 #define INCIDENT_STANDS INT64_MAX
 
+/* All occurrences of one alarm message in a timeline, merged across nodes. */
 struct incident_alarm {
-	const char *why; /* borrowed from the story */
-	unsigned nodes;  /* that raised it, a bit each */
-	unsigned times;  /* it came, when no node had it */
+	const char *why; /* borrowed from the timeline */
+	unsigned nodes;  /* bitmask of the nodes that raised it */
+	unsigned times;  /* times it was raised while not active on any node */
 	int64_t from_us;
-	int64_t to_us; /* INCIDENT_STANDS: a node that was asked has it still */
-	bool over;     /* at to_us; else the record of a process that had it ends there */
+	int64_t to_us; /* INCIDENT_STILL_ACTIVE if still active on a queried node */
+	bool over;     /* cleared at to_us; if false, the process's recording ends there */
 };
 
+/* The most recent alarms of a timeline, as returned by incident_collect_alarms(). */
 struct incident_alarms {
 	struct incident_alarm list[INCIDENT_ALARMS_MAX];
 	size_t n;
-	bool more; /* earlier ones are left out */
+	bool more; /* earlier alarms were dropped */
 };
 
-/* alarms.c: those that stood in the time that is shown. */
+/* Fill *ret with the alarms that were active at or after s->since_ms, merging identical ones. The
+ * timeline must be sorted and must outlive *ret. */
 void incident_alarms(const struct incident *s, struct incident_alarms *ret);
 
-/* clock.c: at_us and error_us of all events. */
+/* Choose the reference node, and set each event's time on its clock (at_us) and the uncertainty
+ * (error_us). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status incident_map(struct incident *s);
 
-/* The story as text, JSON or a page. Append. all: every event, behind the summary. page: for
- * incident_html(), which has words of its own for events, and wants to know what came before. */
+/* Append a text summary of the timeline to b. If all is true, list every event after the summary.
+ * color enables ANSI colors. */
 void incident_print(const struct incident *s, bool all, bool colour, struct buf *b);
+
+/* Append the timeline to b as JSON. If for_html is true, omit the event descriptions and include
+ * filtered-out events, because the HTML page generates its own descriptions and needs the earlier
+ * history. */
 void incident_json(const struct incident *s, bool page, struct buf *b);
+
+/* Append the timeline to b as a self-contained HTML page. Errors are recorded in the buffer's
+ * status. */
 void incident_html(const struct incident *s, struct buf *b);
 
 #endif

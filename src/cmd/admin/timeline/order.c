@@ -1,11 +1,11 @@
-/* The order of the story: by time, never against cause and effect. */
+/* Sorts the events of a timeline by time while preserving causal order. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cmd/admin/timeline/incident.h"
 
-/* event comes after cause. */
+/* A happens-before constraint between two event indexes: cause must precede event. */
 struct cause {
 	size_t event;
 	size_t cause;
@@ -17,9 +17,9 @@ struct ordering {
 	size_t n_causes;
 	size_t cap;
 	bool failed;                /* out of memory */
-	struct incident_event *out; /* owned until it is the story's */
+	struct incident_event *out; /* sorted events; owned until moved to the timeline */
 	size_t n_out;
-	size_t *place; /* owned; where each event went, plus one; 0: not yet */
+	size_t *place; /* each event's index in out plus one, or 0 if not yet emitted; owned */
 	size_t next[INCIDENT_NODES_MAX];
 	size_t end[INCIDENT_NODES_MAX];
 };
@@ -56,9 +56,9 @@ static bool is_about(const struct ordering *o, size_t event, const char *what, c
 	       incident_int_of(e, "term") == term;
 }
 
-/* --- Who caused whom ----------------------------------------------------------------- */
+/* --- Causal dependencies --------------------------------------------------------------------- */
 
-/* Votes that the winner cannot have done without: the earliest of a majority. */
+/* Order an election win after the votes it required: the earliest ones that form a majority. */
 static void needed_votes(struct ordering *o, size_t won, const char *winner, int64_t term)
 {
 	const struct incident *s = o->s;
@@ -84,7 +84,8 @@ static void needed_votes(struct ordering *o, size_t won, const char *winner, int
 		add_cause(o, won, votes[i]);
 }
 
-/* What follows from this election: others follow, are confirmed; and who was asked to vote. */
+/* Add the constraints of one election: the winner's own vote precedes the other votes for it, and
+ * its win precedes other nodes following it or being confirmed by it. */
 static void follow_election(struct ordering *o, size_t won)
 {
 	const struct incident *s = o->s;
@@ -93,7 +94,7 @@ static void follow_election(struct ordering *o, size_t won)
 	size_t asked = won;
 
 	needed_votes(o, won, winner, term);
-	/* The first: a node that starts again tells its vote of that term once more. */
+	/* Use the first self-vote, because a restarted node records its vote for the term again. */
 	for (size_t i = 0; i < s->n_events && asked == won; i++) {
 		if (s->events[i].node == s->events[won].node &&
 		    s->events[i].at_us <= s->events[won].at_us &&
@@ -115,8 +116,8 @@ static void follow_election(struct ordering *o, size_t won)
 	}
 }
 
-/* Somebody is heard after it started, lost after it stopped: only where the clocks leave it open.
- */
+/* Order a reachability change after the peer's start or stop, but only if the two timestamps are
+ * within their uncertainty. */
 static void follow_life(struct ordering *o, size_t heard)
 {
 	const struct incident *s = o->s;
@@ -187,8 +188,8 @@ static bool is_ready(const struct ordering *o, size_t event)
 	return true;
 }
 
-/* It cannot be earlier than its causes; when the clocks say so beyond their errors, that is told.
- */
+/* Advance an event's time so that it does not precede its causes. Flag the event if the correction
+ * exceeds the clock uncertainty. */
 static void follow_causes(struct ordering *o, size_t event, struct incident_event *e)
 {
 	for (size_t i = first_cause(o, event); i < o->n_causes && o->causes[i].event == event;
@@ -205,8 +206,8 @@ static void follow_causes(struct ordering *o, size_t event, struct incident_even
 	}
 }
 
-/* The earliest of the nodes' next events whose causes were told; should causes go round, which
- * broken clocks or files can do, the earliest of all. */
+/* Return the node with the earliest next event whose causes have all been emitted. If broken clocks
+ * or corrupt files have created a cycle, ignore the causes. */
 static size_t choose(const struct ordering *o)
 {
 	const struct incident *s = o->s;
@@ -241,18 +242,18 @@ static void merge(struct ordering *o)
 		struct incident_event *e = &o->out[o->n_out];
 		size_t event;
 
-		assert(n < INCIDENT_NODES_MAX); /* nothing is left only when all are out */
+		assert(n < INCIDENT_NODES_MAX); /* some node must have an event left */
 		event = o->next[n]++;
 		*e = s->events[event];
 		if (e->at_us < last[n])
-			e->at_us = last[n]; /* its own order is certain */
+			e->at_us = last[n]; /* preserve the node's own event order */
 		follow_causes(o, event, e);
 		last[n] = e->at_us;
 		o->place[event] = ++o->n_out;
 	}
 }
 
-/* Each node's events together, in their own order. */
+/* qsort() comparator that groups events by node, in each node's own order. */
 static int by_node(const void *a, const void *b)
 {
 	const struct incident_event *x = a;
@@ -267,7 +268,7 @@ static int by_node(const void *a, const void *b)
 	return x->order < y->order ? -1 : x->order > y->order;
 }
 
-/* In the order of their names, as `cluster status` numbers them. */
+/* Renumber the nodes by name, to match the numbering in `cluster status`. */
 static void number_by_name(struct incident *s)
 {
 	size_t place[INCIDENT_NODES_MAX] = {0};

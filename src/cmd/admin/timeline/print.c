@@ -1,4 +1,4 @@
-/* The story as text and as JSON. */
+/* Formats an incident timeline as text or JSON. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,14 +11,14 @@
 enum {
 	STAMP_MAX = 32,
 	LINE_MAX_BYTES = 4096,
-	INDENT = 24, /* columns in front of what happened */
+	INDENT = 24, /* column at which an event's description starts */
 	NAME_WIDTH = 40,
-	DAY = 11,            /* columns of the day in a stamp */
-	TROUBLES_MAX = 20,   /* a ticket holds no more */
-	SUMMARY_INDENT = 20, /* behind a stamp */
+	DAY = 11,            /* length of the date prefix of a timestamp */
+	TROUBLES_MAX = 20,   /* keeps the summary short enough for a ticket */
+	SUMMARY_INDENT = 20, /* column after a full timestamp */
 };
 
-/* Day and time, UTC: "2026-11-22 03:10:01". */
+/* Format Unix milliseconds as a UTC timestamp, such as "2026-11-22 03:10:01". */
 static void stamp(int64_t wall_ms, char ret[STAMP_MAX])
 {
 	const time_t at = (time_t)(wall_ms / 1000);
@@ -29,7 +29,7 @@ static void stamp(int64_t wall_ms, char ret[STAMP_MAX])
 		(void)strftime(ret, STAMP_MAX, "%Y-%m-%d %H:%M:%S", &tm);
 }
 
-/* "+-0.1": milliseconds, five columns; "+-?" when nothing was measured. */
+/* Format an uncertainty in milliseconds, such as "+-0.1", or "+-?" if it is unknown. */
 static void uncertainty(int64_t error_us, char ret[16])
 {
 	if (error_us < 0)
@@ -99,7 +99,8 @@ static void print_event(const struct incident *s, const struct incident_event *e
 		buf_printf(p->b, "\x1b[0m");
 }
 
-/* "77.3 ms (+-0.2)" */
+/* List the leader changes, each with the time between fencing and election, such as "77.3 ms
+ * (+-0.2)". */
 static void print_takeovers(const struct incident *s, struct buf *b)
 {
 	struct incident_takeover t;
@@ -183,7 +184,7 @@ static void tell_alarm(const struct incident *s, const struct incident_alarm *a,
 		           end + DAY);
 }
 
-/* All may have served, and clients have suffered. */
+/* List the alarms, which can affect clients even while all nodes are serving. */
 static void print_alarms(const struct incident *s, const struct page *p)
 {
 	struct incident_alarms all;
@@ -201,7 +202,7 @@ static void print_alarms(const struct incident *s, const struct page *p)
 	}
 }
 
-/* The newest times of trouble, a sentence each. */
+/* Print one sentence for each of the most recent disruptions, or for every one if all is set. */
 static void print_summary(const struct incident *s, const struct page *p, bool all)
 {
 	struct incident_troubles at = {0};

@@ -1,9 +1,9 @@
-/* What went wrong, a sentence each time: for a ticket.
+/* Summarizes each disruption in a timeline in one sentence, suitable for a ticket.
  *
- * A trouble begins when a node does not serve in a whole cluster any more, or writes wait, and ends
- * when all that run are well again. What it was is told by who was missed by most others, and by
- * what that one recorded itself: that it stopped, was started anew, or was paused. What is left is
- * a cut. */
+ * A disruption begins when a node becomes degraded or stops serving, or when writes stall. It ends
+ * when all running nodes are healthy again. The cause is inferred from which node was unreachable
+ * from most others, and from whether that node recorded a stop, a restart or a pause. If it did
+ * not, the cause is assumed to be a partition. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,9 +11,9 @@
 #include "cli/format.h"
 #include "cmd/admin/timeline/incident.h"
 
-enum { BEFORE_US = 2000000 }; /* a cause is recorded so much sooner at most */
+enum { BEFORE_US = 2000000 }; /* how far before a disruption to search for its cause */
 
-/* --- When ---------------------------------------------------------------------------- */
+/* --- Finding disruptions --------------------------------------------------------------------- */
 
 static bool is_whole(const struct incident_troubles *t, size_t n)
 {
@@ -80,7 +80,8 @@ static void advance(const struct incident *s, struct incident_troubles *t,
 	node->serves = is_serving(to);
 }
 
-/* Its causes may stand in front of the event at. */
+/* Return the index of the earliest event that may have caused the disruption detected at index
+ * at. */
 static size_t first_of(const struct incident *s, size_t after, size_t at)
 {
 	const int64_t from_us = s->events[at].at_us - BEFORE_US;
@@ -90,8 +91,8 @@ static size_t first_of(const struct incident *s, size_t after, size_t at)
 	return at;
 }
 
-/* A record that does not begin with the start of its node begins in the middle of a life: all was
- * well, unless the first change of state says otherwise. */
+/* Infer each node's initial state. If its recording does not begin with a start event, the node was
+ * already running, and is assumed healthy unless its first state change shows otherwise. */
 static void begin(const struct incident *s, struct incident_troubles *t)
 {
 	bool told[INCIDENT_NODES_MAX] = {false};
@@ -113,7 +114,8 @@ static void begin(const struct incident *s, struct incident_troubles *t)
 	}
 }
 
-/* The time up to this event. That writes wait is recorded when they have for a while. */
+/* Add the time up to event e to the outage and write stall totals. A stall is recorded only after
+ * it has lasted span_us, so that time is added too. */
 static void measure(const struct incident *s, const struct incident_troubles *t,
                     const struct incident_event *e, struct incident_trouble *one)
 {
@@ -130,7 +132,8 @@ static void measure(const struct incident *s, const struct incident_troubles *t,
 	one->to_us = e->at_us;
 }
 
-/* From the last event until a node was asked: nothing has changed in that time. */
+/* Return the time from the last event until the nodes were queried, during which nothing
+ * changed. */
 static int64_t quiet_us(const struct incident *s)
 {
 	for (size_t i = s->n_events; i-- > 0;) {
@@ -181,31 +184,31 @@ bool incident_trouble(const struct incident *s, struct incident_troubles *t,
 	return true;
 }
 
-/* --- What ---------------------------------------------------------------------------- */
+/* --- Describing disruptions ------------------------------------------------------------------ */
 
-/* What is known of a node in a trouble. */
+/* What happened to one node during a disruption. */
 struct part {
-	unsigned missed_by; /* other nodes, a bit each */
-	bool dead;          /* its process ended, said its system */
-	bool cookie;        /* it had another one than the others */
-	bool told;          /* its own record has something of this time */
+	unsigned missed_by; /* bitmask of the peers that could not reach it */
+	bool dead;          /* its operating system reported that the process exited */
+	bool cookie;        /* its cookie differed from its peers' */
+	bool told;          /* it recorded events during the disruption */
 	bool empty;         /* it started without data */
-	bool admitted;      /* ... a leader took it in */
-	bool fetched;       /* ... and it served */
-	bool hung;          /* its disk did */
+	bool admitted;      /* a leader admitted it after it started without data */
+	bool fetched;       /* it began serving after being admitted */
+	bool hung;
 	bool stops;
 	bool starts;
 	int64_t paused_us;
-	const char *why; /* it stopped */
+	const char *why;
 };
 
 struct account {
 	struct part parts[INCIDENT_NODES_MAX];
-	int64_t from_us; /* the first sign: a silence counts from its beginning */
-	size_t leader;   /* who led in the end; n_nodes: nobody was elected */
+	int64_t from_us; /* first symptom; unreachability counts from the last contact */
+	size_t leader;   /* last elected leader, or n_nodes if there was no election */
 	int64_t led_us;
-	bool waited; /* writes did */
-	bool lost;   /* a disk, or what was on it */
+	bool waited;
+	bool lost;   /* a disk or its contents were lost */
 };
 
 static void take_member(const struct incident *s, struct account *a, const struct incident_event *e)
@@ -227,7 +230,7 @@ static bool is_raised(const struct incident_event *e, const char *subject)
 	       strncmp(incident_text_of(e, "why"), subject, strlen(subject)) == 0;
 }
 
-/* Of this node, or of one that it is in touch with. */
+/* Update the analysis with an alarm, which may concern the recording node or one of its peers. */
 static void take_alarm(const struct incident *s, struct account *a, const struct incident_event *e)
 {
 	const int peer = find(s, incident_text_of(e, "peer"));
@@ -238,7 +241,8 @@ static void take_alarm(const struct incident *s, struct account *a, const struct
 	a->lost |= is_raised(e, "recovered") || is_raised(e, "majority of disks lost");
 }
 
-/* A disk may hang for long before an election makes a trouble of it. */
+/* Track disk stalls that began before the disruption. A disk can be stalled for a long time before
+ * an election exposes it. */
 static void take_earlier(struct account *a, const struct incident_event *e)
 {
 	const bool alarm = incident_is(e, "alarm");
@@ -308,14 +312,14 @@ static size_t lowest(unsigned bits)
 	return count((bits & -bits) - 1);
 }
 
-/* By most of the others: of a pair that does not hear each other nobody can tell whose fault it is.
- */
+/* Return true if most other nodes could not reach this one. A failure between just two nodes cannot
+ * be attributed to either. */
 static bool is_missed(const struct incident *s, const struct part *p)
 {
 	return count(p->missed_by) > (s->n_nodes - 1) / 2;
 }
 
-/* What happened to a node; false: nothing, or what happened to others. */
+/* Append what happened to one node. Returns false if it had no fault of its own. */
 static bool tell_part(const struct incident *s, size_t at, const struct part *p, struct buf *b)
 {
 	const char *name = s->nodes[at].name;
@@ -345,7 +349,7 @@ static bool tell_part(const struct incident *s, size_t at, const struct part *p,
 	return true;
 }
 
-/* Each was missed by the others, and none says why. */
+/* Return true if every node was unreachable and none recorded a stop, restart or pause. */
 static bool is_scattered(const struct incident *s, const struct account *a)
 {
 	for (size_t i = 0; i < s->n_nodes; i++) {
@@ -357,10 +361,11 @@ static bool is_scattered(const struct incident *s, const struct account *a)
 	return true;
 }
 
-/* One node that missed others, and all of those. False: nobody was missed. */
+/* Name one node that lost contact with peers, and list those peers. Returns false if there is
+ * none. */
 static bool tell_unheard(const struct incident *s, const struct account *a, struct buf *b)
 {
-	unsigned teller = 0; /* its bit */
+	unsigned teller = 0; /* bit of the reporting node */
 
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const unsigned by = a->parts[i].missed_by;
@@ -410,7 +415,7 @@ static void tell_parts(const struct incident *s, const struct account *a, struct
 static void tell_service(const struct incident *s, const struct incident_trouble *t,
                          const struct account *a, struct buf *b)
 {
-	size_t silent = 0; /* of whom nothing is known: together they may be a majority */
+	size_t silent = 0; /* nodes without events, which together may form a majority */
 	char span[32];
 
 	for (size_t i = 0; i < s->n_nodes; i++)
@@ -434,7 +439,8 @@ static void tell_service(const struct incident *s, const struct incident_trouble
 		           page_span_of((double)t->waited_us / 1000, span, sizeof span));
 }
 
-/* Of who was missed and tells nothing of that time nobody knows what became of its disk. */
+/* Return true if it is certain that no data was lost. The disk state is unknown for an unreachable
+ * node that recorded nothing during the disruption. */
 static bool is_all_kept(const struct incident *s, const struct account *a)
 {
 	for (size_t i = 0; i < s->n_nodes; i++) {
@@ -465,7 +471,7 @@ void incident_tell_trouble(const struct incident *s, struct incident_trouble *t,
 	}
 	if (a.from_us == 0)
 		a.from_us = t->from_us;
-	/* Who steps down hands over before anybody misses it. */
+	/* A leader that steps down transfers leadership before it becomes unreachable. */
 	if (a.leader < s->n_nodes && a.led_us < a.from_us)
 		a.from_us = a.led_us;
 	t->from_us = a.from_us;

@@ -1,5 +1,5 @@
-/* Gathers what the nodes recorded: from those that answer, from this host's files when its node
- * does not run, or from files alone. */
+/* Collects flight recorder events from the nodes that respond, from the local data directory if its
+ * node is down, or only from the files named on the command line. */
 #include "cmd/admin/timeline/timeline.h"
 
 #include <errno.h>
@@ -23,11 +23,12 @@
 
 enum {
 	ASK_MS = 5000,
-	CLOCK_ASKS = 5, /* the best of so many round trips */
+	CLOCK_ASKS = 5, /* round trips per node; the fastest one is used */
 	RECORDER_MAX = 64 << 20,
 	PAGE_MAX = 256 << 20,
 	DEFAULT_SINCE_S = 3600,
-	BEFORE_MS = 600000, /* read so much more: clocks are measured now and then */
+	/* extra history to read, since clock offsets are recorded only periodically */
+	BEFORE_MS = 600000,
 };
 
 struct wish {
@@ -36,12 +37,12 @@ struct wish {
 	const char *node;
 	const char *html;
 	bool json;
-	bool all; /* every event */
+	bool all; /* list every event */
 	const char *files[INCIDENT_NODES_MAX];
 	size_t n_files;
 };
 
-/* --- What is wanted ------------------------------------------------------------------ */
+/* --- Options --------------------------------------------------------------------------------- */
 
 static int64_t now_ms(void)
 {
@@ -59,7 +60,7 @@ static int64_t boot_us(void)
 	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }
 
-/* "90", "5m", "2h", "1d": so long ago. */
+/* Convert an age such as "90" (seconds), "5m", "2h" or "1d" to Unix milliseconds. */
 static bool take_ago(const char *text, int64_t *ret)
 {
 	static const struct {
@@ -80,7 +81,8 @@ static bool take_ago(const char *text, int64_t *ret)
 	return false;
 }
 
-/* "2026-11-22T03:10:00", with a blank for the T, or only "03:10[:00]" of today: UTC. */
+/* Convert a UTC time to Unix milliseconds. Accepts "2026-11-22T03:10:00", also with a space for the
+ * T, or "03:10[:00]" for today. */
 static bool take_moment(const char *text, int64_t *ret)
 {
 	static const char *const formats[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S",
@@ -104,7 +106,7 @@ static bool take_moment(const char *text, int64_t *ret)
 	return false;
 }
 
-/* The word behind a flag goes with it. */
+/* Store the value of --since, --node or --html. Returns false if it is invalid. */
 static bool take_value(struct wish *w, const char *flag, const char *value)
 {
 	if (strcmp(flag, "--since") == 0) {
@@ -169,7 +171,7 @@ static bool read_one(const char *path, struct buf *b)
 	return buf_status(b) == ST_OK;
 }
 
-/* A recorder's file, or the directory that it is in. */
+/* Load events from a flight recorder file or from the directory that contains it. */
 static bool add_path(struct incident *s, const struct wish *w, const char *path)
 {
 	struct stat st;
@@ -203,7 +205,8 @@ static int gather_files(struct incident *s, const struct wish *w)
 
 /* --- Nodes --------------------------------------------------------------------------- */
 
-/* What its clock showed in the middle of the question. */
+/* Estimate a node's clock offset, assuming that it read remote_us halfway through the round trip.
+ * Keeps the most accurate estimate. */
 static void note_clock(struct incident_node *n, int64_t asked_us, int64_t answered_us,
                        int64_t there)
 {
@@ -215,7 +218,7 @@ static void note_clock(struct incident_node *n, int64_t asked_us, int64_t answer
 	n->error_us = error;
 }
 
-/* This host's node: its recorder's answer tells its clock. */
+/* Fetch the local node's events. The response also carries its clock reading. */
 static bool ask_here(struct cli *c, struct incident *s, const struct wish *w)
 {
 	char since[32];
@@ -286,7 +289,8 @@ static void ask_there(struct tool *t, struct incident *s, const char *name, cons
 	buf_close(&b);
 }
 
-/* Whom to ask: the members as this host's node knows them, else those that are expected. */
+/* Fetch the events of the other members, as listed by the local node or, if it is down, by the
+ * configuration. */
 static void ask_others(struct cli *c, struct incident *s, const struct wish *w, bool here)
 {
 	const struct node_config *v = &c->config.values;
@@ -314,8 +318,8 @@ static void ask_others(struct cli *c, struct incident *s, const struct wish *w, 
 	tool_close(t);
 }
 
-/* This host's node does not answer in its data directory. If that is gone it may run all the same.
- */
+/* Read the local recorder files when the control socket does not respond. If they are missing, the
+ * node may be running without its data directory, so query it over the network. */
 static void read_here(struct cli *c, struct incident *s, const struct wish *w)
 {
 	const struct node_config *v = &c->config.values;
@@ -339,7 +343,7 @@ static int gather_live(struct cli *c, struct incident *s, const struct wish *w)
 {
 	bool here;
 
-	(void)incident_node(s, c->config.values.node_name); /* the first: its clock counts */
+	(void)incident_node(s, c->config.values.node_name); /* node 0 is the reference clock */
 	here = ask_here(c, s, w);
 	if (!here && cli_disk_answers(c))
 		read_here(c, s, w);
@@ -353,7 +357,7 @@ static int gather_live(struct cli *c, struct incident *s, const struct wish *w)
 	return CLI_DOWN;
 }
 
-/* --- Showing ------------------------------------------------------------------------- */
+/* --- Output ---------------------------------------------------------------------------------- */
 
 static int write_file(const char *path, const struct buf *b)
 {

@@ -1,4 +1,5 @@
-/* erlmcp-admin timeline: the flight recorders of all nodes as one story. */
+/* The `erlmcp-admin timeline` command: merges the flight recorders of all nodes into one
+ * timeline. */
 #ifndef CMD_ADMIN_TIMELINE_TIMELINE_H
 #define CMD_ADMIN_TIMELINE_TIMELINE_H
 
@@ -6,7 +7,10 @@ struct cli;
 
 #define TIMELINE_FLAGS "--json", "--all", "--since", "--node", "--html"
 
-/* timeline [--since TIME] [--node NODE] [--all | --json | --html FILE] [RECORDER...] */
+/* Run `erlmcp-admin timeline`: merge and print the events in the given flight recorder files or, if
+ * there are none, those of all members. Returns a CLI_* exit code.
+ *
+ * Arguments: [--since TIME] [--node NODE] [--all | --json | --html FILE] [RECORDER...] */
 int timeline_show(struct cli *c, int argc, char **argv);
 
 #endif

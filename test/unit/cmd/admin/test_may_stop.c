@@ -1,4 +1,4 @@
-/* May a node be stopped? By a node's status. */
+/* Tests for deciding from a node's status whether a member can be stopped safely. */
 #include "cmd/admin/may_stop.h"
 
 #include <string.h>
@@ -10,7 +10,8 @@
 	"\"state\":\"serving\",\"lag\":0,\"last_contact_ms\":5,\"said\":{\"stopping\":false}" more \
 	"}"
 
-/* Of three, a answers; the later of two equal keys counts. */
+/* Assert the decision and reason for stopping a, given its status report with members b and c and
+ * the given edges, all as JSON. If a key is duplicated, the last value wins. */
 static void check_edges(const char *b, const char *c, const char *cut,
                         enum may_stop_verdict verdict, const char *why)
 {
@@ -57,7 +58,7 @@ TEST(one_of_three_may_stop_and_a_second_may_not)
 	      "without a 1 of 3 voters would serve, 2 are needed; c is not heard");
 }
 
-/* Two members: a stop is an outage, and no reason to wait for 30 seconds before each. */
+/* With two voters, any stop causes an outage, so waiting 30 seconds first would not help. */
 TEST(where_all_others_are_sound_and_too_few_nobody_waits)
 {
 	check(MEMBER("b", ""), MEMBER("c", ",\"voter\":false"), MAY_STOP_NEVER,

@@ -1,4 +1,4 @@
-/* The table of `erlmcp-admin cluster sync`, and the line of --watch. */
+/* Tests for the table printed by `erlmcp-admin cluster sync` and its --watch progress line. */
 #include "cmd/admin/sync.h"
 
 #include <stdio.h>

@@ -22,7 +22,7 @@ TEST(numbers_survive_in_pids_and_references)
 		assert_true(control_pid_number(control_pid(&a, &self, numbers[i]), &self, &number));
 		assert_true(number == numbers[i]);
 	}
-	/* Those of an earlier life of this node are not ours. */
+	/* Pids and references with a different creation belong to another run of this node. */
 	assert_false(control_ref_number(control_ref(&a, &other, 1), &self, &number));
 	assert_false(control_pid_number(control_pid(&a, &other, 1), &self, &number));
 	assert_false(control_pid_number(term_int(&a, 1), &self, &number));

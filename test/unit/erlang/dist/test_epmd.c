@@ -58,7 +58,7 @@ static void assert_out(const struct world *w, const void *bytes, size_t len)
 
 static void a_registration_is_read_byte_for_byte(void **state)
 {
-	/* What erl -name one@127.0.0.1 of OTP 25 sends. */
+	/* The request sent by `erl -name one@127.0.0.1` in OTP 25. */
 	static const uint8_t bytes[] = {0, 16, 120, 0xa0, 0x0b, 77,  0,   0, 6,
 	                                0, 5,  0,   3,    'o',  'n', 'e', 0, 0};
 	struct epmd_request request;

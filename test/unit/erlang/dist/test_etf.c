@@ -43,7 +43,7 @@ TEST(references_become_atoms_and_the_rest_stays)
 	buf_close(&out);
 }
 
-/* Its size counts itself and grows with the atoms in it. */
+/* A fun's size field includes itself and must grow when atom cache references are expanded. */
 TEST(the_size_of_a_fun_is_put_right)
 {
 	static const char in[] = "p\0\0\0\x30\0"
@@ -57,7 +57,7 @@ TEST(the_size_of_a_fun_is_put_right)
 
 	buf_init(&out, 1 << 16);
 	assert_int_equal(copy(in, sizeof in - 1, &out), ST_OK);
-	/* The version and the tag are not part of it. */
+	/* The size excludes the version and tag bytes. */
 	assert_int_equal(out.base[5], out.len - 2);
 	buf_close(&out);
 }

@@ -9,8 +9,8 @@ static const struct handshake_start start_a = {"a@host", "secret", "b@host", 0x0
 static const struct handshake_start start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222};
 
 struct pair {
-	struct handshake a; /* connects */
-	struct handshake b; /* accepts */
+	struct handshake a; /* initiator */
+	struct handshake b; /* acceptor */
 	struct buf to_a;
 	struct buf to_b;
 };
@@ -32,7 +32,7 @@ static void pair_close(struct pair *p)
 	buf_close(&p->to_b);
 }
 
-/* Hand the first packet in from over. */
+/* Remove the first packet from `from` and pass it to h, which appends any reply to `out`. */
 static enum status deliver(struct handshake *h, struct buf *from, struct buf *out)
 {
 	struct cursor c = cursor_of(from->base, from->len);
@@ -47,7 +47,7 @@ static enum status deliver(struct handshake *h, struct buf *from, struct buf *ou
 	return handshake_packet(h, copy, len, out);
 }
 
-/* Until both have been asked for a proof. */
+/* Run the handshake until both sides have sent their challenge. */
 static void pair_challenge(struct pair *p)
 {
 	assert_int_equal(deliver(&p->b, &p->to_b, &p->to_a), ST_OK);
@@ -86,7 +86,7 @@ TEST(two_nodes_that_share_a_cookie_know_each_other_afterwards)
 	pair_close(&p);
 }
 
-/* Every byte of the connecting side, as the protocol describes it. */
+/* Compare every byte sent by the initiator with the distribution protocol specification. */
 TEST(the_connecting_side_says_this)
 {
 	static const uint8_t name[] = {0,    21,   'N',  0,    0,    0,    0x0d, 0x07,
@@ -115,7 +115,8 @@ TEST(the_connecting_side_says_this)
 	buf_close(&out);
 }
 
-/* "The digest is MD5 of the cookie and the challenge as text": md5("monster4711"). */
+/* The digest is the MD5 hash of the cookie followed by the challenge in decimal, here
+ * md5("monster4711"). */
 TEST(the_digest_is_md5_of_cookie_and_decimal_challenge)
 {
 	static const uint8_t known[16] = {0x6e, 0xba, 0xcd, 0x5d, 0x9d, 0x5f, 0x78, 0x13,
@@ -126,7 +127,7 @@ TEST(the_digest_is_md5_of_cookie_and_decimal_challenge)
 	assert_memory_equal(digest, known, sizeof known);
 }
 
-/* A node of OTP 24 and before begins with the old name and completes it later. */
+/* OTP 24 and earlier send the old-style name message first, and a complement message later. */
 TEST(an_old_name_is_completed)
 {
 	uint8_t name[] = {'n', 0, 5, 0x07, 0xc7, 0x7f, 0xbc, 'o', '@', 'h'};
@@ -164,7 +165,8 @@ TEST(a_node_before_version_6_is_not_allowed)
 	buf_close(&out);
 }
 
-/* Erlang hangs up here without a word, and takes any word for that. */
+/* On a wrong cookie, Erlang closes the connection without a reply. It treats any status sent at
+ * this point the same way. */
 TEST(a_wrong_cookie_learns_only_that_it_is_wrong)
 {
 	static const uint8_t word[] = "\0\x0dswrong_cookie";
@@ -193,7 +195,7 @@ TEST(a_caller_whose_name_is_taken_is_told_so)
 	pair_close(&p);
 }
 
-/* The accepting side must prove itself too. */
+/* The acceptor must also prove that it knows the cookie. */
 TEST(a_false_acceptor_is_not_believed)
 {
 	static const uint8_t ack[17] = {'a'};
@@ -217,7 +219,7 @@ TEST(another_node_at_the_address_is_not_connected_to)
 	pair_close(&p);
 }
 
-/* Both connect at once: the accepting side tells whose attempt goes on. */
+/* When both nodes connect simultaneously, the acceptor decides which attempt continues. */
 TEST(of_simultaneous_attempts_one_goes_on)
 {
 	struct pair p;
@@ -252,7 +254,7 @@ TEST(a_caller_may_insist_that_the_old_connection_is_dead)
 	pair_close(&p);
 }
 
-/* erl -sname undefined: only a host, and the wish for a name. */
+/* `erl -sname undefined` sends only a host name and requests a dynamic node name. */
 TEST(a_caller_without_a_name_is_given_one)
 {
 	static const uint8_t name[] = {'N',  0, 0, 0, 0x0f, 0x07, 0xc7, 0x7f,

@@ -5,7 +5,7 @@
 #include "erlang/term/term.h"
 #include "testing.h"
 
-/* Bytes of a string literal with NULs in it. */
+/* Feed the decoder a string literal, which may contain NUL bytes. */
 #define FEED(in, text) \
 	assert_int_equal(link_in_feed(in, (const uint8_t *)(text), sizeof(text) - 1), ST_OK)
 
@@ -67,7 +67,7 @@ TEST(ticks_and_messages_come_out_however_they_are_cut)
 	}
 }
 
-/* Two new atoms in the first message, only references in the second. */
+/* The first message adds two atoms to the cache; the second only references them. */
 TEST(announced_atoms_are_remembered)
 {
 	const struct link_body *body = NULL;
@@ -96,7 +96,8 @@ TEST(atoms_of_an_old_connection_are_unknown_to_a_new_one)
 	link_in_close(&in);
 }
 
-/* The second would take the first one's memory from under the message. */
+/* If two new atoms shared a cache slot, the second would free the first while the message still
+ * uses it. */
 TEST(two_new_atoms_in_one_place_are_malformed)
 {
 	const struct link_body *body = NULL;
@@ -228,11 +229,12 @@ TEST(pass_through_frames_carry_versions)
 	link_in_close(&in);
 }
 
-/* Who sent it waits for an answer. */
+/* A payload that exceeds the limits decodes as system_limit instead of being dropped, because its
+ * sender is waiting for a reply. */
 TEST(a_payload_beyond_the_limits_is_said_to_be)
 {
-	static const uint8_t begin[] = "\x83\x44\0a\1";   /* the control message 1, */
-	static const uint8_t level[] = {'l', 0, 0, 0, 1}; /* ... and lists of one list */
+	static const uint8_t begin[] = "\x83\x44\0a\1";   /* control message: 1 */
+	static const uint8_t level[] = {'l', 0, 0, 0, 1}; /* payload: nested lists */
 	const struct link_body *body = NULL;
 	struct link_in in;
 	struct buf b;

@@ -9,7 +9,7 @@
 
 static const struct control_self self = {"a@host", 7};
 
-/* A message as members send it. */
+/* Queue a binary payload in the message format used between cluster members. */
 static enum status send_bytes(struct link_out *out, enum link_class klass, const void *bytes,
                               size_t len)
 {
@@ -41,8 +41,8 @@ static enum status send_letter(struct link_out *out, enum link_class klass, char
 	return st;
 }
 
-/* Take at most max bytes off and give them to the other side; what arrives whole is written
- * as one letter each into trace. */
+/* Move up to max bytes from `out` to `in` and return the number moved. Appends to trace the fill
+ * character of each complete message, or '.' for a tick. */
 static size_t wire(struct link_out *out, struct link_in *in, size_t max, struct buf *trace)
 {
 	const struct link_body *body = NULL;
@@ -148,7 +148,8 @@ TEST(urgent_goes_before_normal_before_bulk)
 	line_close(&l);
 }
 
-/* The big one is on its way; each urgent message waits for one fragment of it at most. */
+/* While a large message is being sent, each urgent message waits for at most one of its
+ * fragments. */
 TEST(a_big_message_delays_an_urgent_one_by_one_fragment)
 {
 	struct line l;

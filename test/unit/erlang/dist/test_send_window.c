@@ -2,15 +2,15 @@
 #include "erlang/dist/send_window.h"
 #include "testing.h"
 
-/* A line with a buffer that loses nothing. */
+/* A simulated network path with limited bandwidth and an unbounded, lossless queue. */
 struct line {
 	struct link_room room;
 	int64_t now_us;
-	int64_t rtt_us;  /* without waiting */
-	int64_t byte_ns; /* each byte takes so long */
+	int64_t rtt_us;  /* round-trip time without queuing */
+	int64_t byte_ns; /* transmission time per byte */
 	size_t waiting;  /* bytes in the network */
 	size_t carried;
-	int64_t late_us; /* what a byte that enters now waits for */
+	int64_t late_us; /* queuing delay for a byte sent now */
 };
 
 static void line_init(struct line *l, int64_t rtt_us, int64_t byte_ns)
@@ -19,7 +19,7 @@ static void line_init(struct line *l, int64_t rtt_us, int64_t byte_ns)
 	link_room_init(&l->room);
 }
 
-/* A millisecond of a sender that has more to send than fits. */
+/* Simulate one millisecond with a sender that always fills its window. */
 static void line_step(struct line *l)
 {
 	const size_t drained = (size_t)(1000000 / l->byte_ns);
@@ -75,7 +75,7 @@ TEST(a_far_line_is_filled_within_some_round_trips)
 {
 	struct line l;
 
-	line_init(&l, 100000, 80); /* 100 Mbit/s, 100 ms: 1.25 MB are on their way */
+	line_init(&l, 100000, 80); /* 100 Mbit/s, 100 ms: 1.25 MB in flight */
 	line_run(&l, 2000);
 	l.carried = 0;
 	line_run(&l, 2000);
@@ -90,7 +90,7 @@ TEST(a_line_that_becomes_slow_is_drained)
 	line_init(&l, 1000, 8); /* 1 Gbit/s */
 	line_run(&l, 1000);
 	l.byte_ns = 800;    /* 10 Mbit/s */
-	line_run(&l, 8000); /* what was on its way has to leave first */
+	line_run(&l, 8000); /* let the data already in flight drain */
 	assert_true(l.late_us <= 3 * LINK_LATE_US);
 }
 

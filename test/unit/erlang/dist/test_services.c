@@ -6,15 +6,16 @@
 #include "erlang/term/term.h"
 #include "testing.h"
 
-/* A conversation with the node p@h, in Erlang's notation on both sides. */
+/* The services of one connection to the peer node p@h. Messages in both directions are Erlang
+ * terms. */
 struct talk {
 	struct services services;
 	struct arena arena;
 	struct service_result result;
 	const struct term *pid;   /* <p@h.5.0> */
-	const struct term *ref;   /* a reference of p@h */
+	const struct term *ref;   /* a reference created by p@h */
 	const struct term *alias; /* [alias | ref] */
-	const struct term *self;  /* our pid */
+	const struct term *self;  /* pid of the local node */
 };
 
 static const struct control_self self = {"self@host", 7};
@@ -95,7 +96,7 @@ static const struct term *reg_send(struct talk *t, const char *name)
 	return TUPLE(t, INT(t, CONTROL_REG_SEND), t->pid, atom(t, ""), atom(t, name));
 }
 
-/* m:f(1) asked for by erpc:call/4. */
+/* Deliver the spawn request that erpc:call/4 sends for m:f(1). */
 static void erpc_call(struct talk *t, uint64_t id)
 {
 	const struct term *mfa = TUPLE(t, atom(t, "erpc"), atom(t, "execute_call"), INT(t, 4));
@@ -255,7 +256,7 @@ TEST(a_cast_runs_and_nobody_is_answered)
 	talk_close(&t);
 }
 
-/* The caller was killed, or its time was up. */
+/* A caller removes its monitor when it is killed or times out. */
 TEST(a_caller_that_lost_interest_leaves_nothing_behind)
 {
 	struct service_outcome outcome = {NULL, NULL};
@@ -345,7 +346,7 @@ TEST(our_own_calls_find_their_answers)
 	assert_int_equal(t.result.event, SERVICE_REPLY);
 	assert_int_equal(t.result.id, 12345);
 	assert_int_equal(term_int_value(t.result.result), 8);
-	/* A foreign reference is nobody's answer. */
+	/* A reference from another node matches no outgoing call. */
 	assert_int_equal(hear(&t, TUPLE(&t, INT(&t, CONTROL_SEND), atom(&t, ""), t.self),
 	                      TUPLE(&t, t.ref, INT(&t, 8)), 1),
 	                 ST_OK);
@@ -353,7 +354,7 @@ TEST(our_own_calls_find_their_answers)
 	talk_close(&t);
 }
 
-/* --- Processes of ours --------------------------------------------------------------------- */
+/* --- Processes spawned on the peer ----------------------------------------------------------- */
 
 enum { OURS = 3 };
 
@@ -396,7 +397,8 @@ TEST(a_process_is_spawned_as_erpc_does_it)
 	talk_close(&t);
 }
 
-/* What it ended with leads to this class and value. */
+/* Deliver a monitor exit with `reason`, and assert that it is reported with the given exception
+ * class (NULL for a normal return) and value. */
 static void assert_ended(struct talk *t, const struct term *reason, const char *klass,
                          const struct term *value)
 {
@@ -437,14 +439,14 @@ TEST(a_process_tells_who_it_is_what_it_says_and_how_it_ended)
 	    TUPLE(&t, own_ref(&t), atom(&t, "error"), atom(&t, "badarg"), LIST(&t, atom(&t, "x"))),
 	    "error", atom(&t, "badarg"));
 	assert_ended(&t, atom(&t, "killed"), "exit", atom(&t, "killed"));
-	/* It never began. */
+	/* The spawn fails. */
 	assert_int_equal(hear(&t,
 	                      TUPLE(&t, INT(&t, CONTROL_SPAWN_REPLY), own_ref(&t), own_ear(&t),
 	                            INT(&t, 0), atom(&t, "system_limit")),
 	                      NULL, 1),
 	                 ST_OK);
 	assert_int_equal(t.result.event, SERVICE_ENDED);
-	/* Not ours. */
+	/* A reply with another node's reference is ignored. */
 	assert_int_equal(
 	    hear(&t, TUPLE(&t, INT(&t, CONTROL_SPAWN_REPLY), t.ref, own_ear(&t), INT(&t, 3), t.pid),
 	         NULL, 1),

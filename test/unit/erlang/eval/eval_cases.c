@@ -1,5 +1,6 @@
-/* Evaluates a file of expressions, one to a line, and prints each result as ~p: the value, or
- * {Class,Reason} of an exception. Lines that are empty or start with % are passed over. */
+/* Evaluates a file of Erlang expressions, one per line, and prints each result in ~p format: the
+ * value, or {Class,Reason} for an exception. Empty lines and lines that start with % are
+ * skipped. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Runs one program and shows it as an operator sees it. */
+/* Test helpers that evaluate Erlang source and format the result as an operator would see it. */
 #ifndef UNIT_ERLANG_EVAL_EVAL_FIXTURE_H
 #define UNIT_ERLANG_EVAL_EVAL_FIXTURE_H
 
@@ -8,7 +8,8 @@
 #include "erlang/eval/eval.h"
 #include "testing.h"
 
-/* Output, then the value or the error; ret is NUL-terminated. */
+/* Evaluate the Erlang source `text` and write its output, followed by its value or error, to ret.
+ * The result is NUL-terminated and truncated to cap bytes. host and limits may be NULL. */
 static inline void eval_show(const char *text, const struct eval_host *host,
                              const struct eval_limits *limits, char *ret, size_t cap)
 {

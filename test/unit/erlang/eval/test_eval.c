@@ -2,7 +2,7 @@
 
 #include "eval_fixture.h"
 
-/* A node as the runbooks see it. */
+/* A stub node that provides the functions used in the runbooks. */
 struct node {
 	unsigned asked; /* calls so far */
 };

@@ -1,4 +1,5 @@
-/* Every bound is hit by a program that would otherwise hang or bloat the node. */
+/* Tests each evaluator limit with a program that would otherwise hang the node or exhaust its
+ * memory. */
 #include "eval_fixture.h"
 
 #define LIMIT(text, which) \

@@ -1,5 +1,5 @@
-/* Nets of several nodes in one loop, over real sockets of this host. Conditions are awaited;
- * nothing is timed. */
+/* Test fixture that runs the distribution layer of several nodes on one event loop, using real
+ * loopback sockets. Tests wait for conditions instead of relying on timing. */
 #ifndef UNIT_ERLANG_NET_NET_FIXTURE_H
 #define UNIT_ERLANG_NET_NET_FIXTURE_H
 
@@ -14,28 +14,30 @@
 
 enum { PATIENCE_MS = 10000, NODES_MAX = 4 };
 
+/* The distribution layer of one test node, and the events that its callbacks have recorded. */
 struct node {
 	struct net *net;
-	unsigned up; /* links of members that came up */
+	unsigned up; /* member links established */
 	unsigned down;
-	unsigned lives;  /* life lines that came up */
-	unsigned dead;   /* processes that are told to be dead */
-	uint64_t own[2]; /* of the last life line: its ends */
+	unsigned lives;  /* liveness connections established */
+	unsigned dead;   /* peers reported dead */
+	uint64_t own[2]; /* of the last liveness connection: local, remote */
 	char why_down[128];
-	char refused[512];         /* "name why" of the last refusal */
-	enum node_refusal refusal; /* between it and a member */
-	char waiting[512];         /* "name why" of the last member that is waited for */
-	char heard[4096];          /* letters of what members sent, in order */
+	char refused[512];         /* "name reason" of the last rejected connection */
+	enum node_refusal refusal; /* last rejection between this node and a member */
+	char waiting[512];         /* "name reason" of the last unreachable member */
+	char heard[4096];          /* first byte of each member message, in order */
 	size_t n_heard;
 	size_t bytes;
 };
 
+/* Test nodes that share one event loop, EPMD port and listen port range. */
 struct world {
 	uv_loop_t loop;
 	uv_timer_t late;
-	const char *host;      /* of all nodes */
-	const char *interface; /* where they listen */
-	uint16_t base;         /* EPMD's port; the range for listening follows */
+	const char *host;      /* host part of all node names */
+	const char *interface; /* listen address */
+	uint16_t base;         /* EPMD port; the listen ports follow it */
 	struct node nodes[NODES_MAX];
 	bool expired;
 	unsigned closed;
@@ -146,7 +148,8 @@ static inline struct net_ops ops_for(struct node *n)
 	return ops;
 }
 
-/* Start node i, called letter, with the members whose letters are given. */
+/* Start node i with the name letter@host. Each character of `members` names one of its peers in the
+ * same way. */
 static inline void node_start(struct world *w, size_t i, char letter, const char *members,
                               const char *cookie)
 {
@@ -206,7 +209,8 @@ static inline int world_open(void **state)
 	w->late.data = w;
 	w->host = "127.0.0.1";
 	w->interface = w->host;
-	/* Below the ephemeral ports; of each process and test its own. */
+	/* Use ports below the ephemeral range that differ between processes and consecutive
+	 * tests. */
 	w->base = (uint16_t)(10000 + (unsigned)getpid() % 2000 * 10 + round++ % 2 * 5);
 	*state = w;
 	return 0;

@@ -1,6 +1,6 @@
-/* Hosts of IPv6, and hosts with several addresses, of which some are dead.
+/* Tests for IPv6 hosts, and for hosts with several addresses of which some are unreachable.
  *
- * The resolver is this file's: getaddrinfo() below stands in for libc's. */
+ * This file overrides libc's getaddrinfo() with a stub. */
 #include <netdb.h>
 #include <sys/socket.h>
 
@@ -8,7 +8,8 @@
 #include "net/socket.h"
 #include "net_fixture.h"
 
-/* An address for documentation, where nobody is (RFC 5737). */
+/* Addresses of the host "both". 192.0.2.1 is reserved for documentation (RFC 5737) and is
+ * unreachable. */
 static const char *const both[] = {"::1", "192.0.2.1", "127.0.0.1"};
 
 enum { N = sizeof both / sizeof both[0] };
@@ -56,7 +57,7 @@ static void two_members_have_a_link_over_ipv6(void **state)
 	assert_int_equal(net_links(w->nodes[0].net, &link, 1), 1);
 	assert_string_equal(link.node, "b@::1");
 	assert_string_equal(link.address, "::1");
-	/* So both know that nobody stands between them. */
+	/* Matching endpoints show both nodes that the connection is direct. */
 	assert_true(w->nodes[0].own[0] == w->nodes[1].own[1] && w->nodes[0].own[0] != 0);
 	assert_true(w->nodes[0].own[1] == w->nodes[1].own[0] && w->nodes[0].own[1] != 0);
 }
@@ -81,7 +82,7 @@ static void on_names(void *arg, const struct net_name *names, size_t n, const ch
 	*told = names == NULL ? 0 : (int)n;
 }
 
-/* EPMD answers at both kinds, the nodes at 127.0.0.1 only. */
+/* EPMD listens on IPv4 and IPv6, but the nodes listen only on 127.0.0.1. */
 static void a_member_is_found_at_the_last_of_its_addresses(void **state)
 {
 	struct world *w = *state;
@@ -113,7 +114,7 @@ static void a_ping_waits_for_all_addresses(void **state)
 	w->host = "both";
 	node_start(w, 0, 'a', "", "cookie");
 	node_start(w, 1, 'b', "", "cookie");
-	while (told != 1) { /* registration takes its time */
+	while (told != 1) { /* EPMD registration is asynchronous */
 		told = -1;
 		net_ping(w->nodes[0].net, "b@both", on_pong, &told);
 		AWAIT(w, told >= 0);

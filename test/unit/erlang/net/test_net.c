@@ -1,4 +1,5 @@
-/* Links between nodes, and what becomes of strangers. */
+/* Tests for distribution links between nodes and for the handling of unauthenticated
+ * connections. */
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -77,12 +78,14 @@ static void a_wrong_cookie_is_refused_by_name(void **state)
 	AWAIT(w, w->nodes[0].refused[0] != '\0');
 	assert_string_equal(w->nodes[0].refused, "b@127.0.0.1 wrong cookie");
 	AWAIT(w, w->nodes[1].refusal == REFUSAL_COOKIE);
-	/* Anybody may use a member's name: only who is called at its address tells of it. */
+	/* An inbound connection can claim any name, so only the node that dialed a member's address
+	 * reports the rejection. */
 	assert_int_equal(w->nodes[0].refusal, REFUSAL_NONE);
 	assert_int_equal(w->nodes[0].up + w->nodes[1].up, 0);
 }
 
-/* Not registered, because EPMD does not give the name twice; but it connects. */
+/* EPMD does not register the duplicate name, but the second node can still make outbound
+ * connections. */
 static void a_second_node_of_a_members_name_is_refused(void **state)
 {
 	struct world *w = *state;
@@ -233,7 +236,7 @@ static void wrong_settings_are_explained(void **state)
 }
 
 struct answers {
-	int pong; /* -1: not yet */
+	int pong; /* 1 for pong, 0 for pang, -1 while pending */
 	bool named;
 	size_t names;
 };
@@ -269,7 +272,7 @@ static void pings_and_names_are_answered(void **state)
 	a.pong = -1;
 	net_ping(w->nodes[0].net, "z@127.0.0.1", on_pong, &a);
 	AWAIT(w, a.pong == 0);
-	/* Registration takes its time. */
+	/* EPMD registration is asynchronous. */
 	while (a.names < 3) {
 		a.named = false;
 		net_names(w->nodes[0].net, "127.0.0.1", on_names, &a);
@@ -296,7 +299,8 @@ static void a_removed_member_is_disconnected_and_a_new_one_connected(void **stat
 	assert_int_equal(net_member_add(w->nodes[0].net, "a@127.0.0.1"), ST_INVALID);
 }
 
-/* The old life lines end with the old links, and both nodes live. */
+/* Closing a link also closes its liveness connection, which must not be mistaken for the peer's
+ * exit. */
 static void a_living_member_never_says_that_it_is_dead(void **state)
 {
 	struct world *w = *state;
@@ -316,8 +320,8 @@ static void a_living_member_never_says_that_it_is_dead(void **state)
 	assert_int_equal(w->nodes[0].dead + w->nodes[1].dead, 0);
 }
 
-/* A process of its own that is member b of a, until it is killed. It closes ready when it has its
- * life line. */
+/* Fork a process that runs node b, a peer of a, until it is killed. Returns its pid. The pipe
+ * *ret_ready reaches EOF once b has its liveness connection. */
 static pid_t run_member(struct world *w, int *ret_ready)
 {
 	struct world own = {.host = w->host, .interface = w->interface, .base = w->base};
@@ -341,7 +345,8 @@ static pid_t run_member(struct world *w, int *ret_ready)
 		(void)uv_run(&own.loop, UV_RUN_DEFAULT);
 }
 
-/* Its link ends with a reset, as always when something was not read; its life line does not. */
+/* When a process with unread data is killed, its link is reset, but its liveness connection closes
+ * cleanly. */
 static void the_death_of_a_busy_process_is_told(void **state)
 {
 	struct world *w = *state;
@@ -352,7 +357,8 @@ static void the_death_of_a_busy_process_is_told(void **state)
 
 	node_start(w, 0, 'a', "b", "cookie");
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[0].lives == 1);
-	/* What it has not read of the life line would end that with a reset, too. */
+	/* Wait until the child has drained the liveness connection; unread data would reset that
+	 * one too. */
 	assert_int_equal(read(ready, &none, 1), 0);
 	close(ready);
 	assert_int_equal(kill(pid, SIGSTOP), 0);

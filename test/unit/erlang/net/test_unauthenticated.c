@@ -1,5 +1,6 @@
-/* What strangers can do to the ports of this process: to those of clients, of EPMD and of HTTP.
- * Real sockets of the loopback; a stranger has another address than whoever has business here. */
+/* Tests that unauthenticated connections cannot deny service on the client, EPMD and HTTP ports.
+ * Uses real loopback sockets; the attacker and legitimate clients have different source
+ * addresses. */
 #include <arpa/inet.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -17,20 +18,20 @@
 
 enum {
 	PATIENCE_MS = 1000,
-	CROWD = 5000, /* more than any port has places */
+	CROWD = 5000, /* exceeds the connection limit of every port */
 	HOST = INADDR_LOOPBACK,
 	STRANGER = INADDR_LOOPBACK + 1,
 };
 
 enum port { PORT_CLIENTS, PORT_EPMD, PORT_HTTP, PORTS };
 
-/* What a port is asked, and the first bytes of its answer. */
+/* For each port, a request to send and the number of response bytes to wait for. */
 static const struct {
 	const char *ask;
 	size_t ask_len;
 	size_t answer_len;
 } talk[PORTS] = {
-    [PORT_CLIENTS] = {"", 0, 6},    /* it greets first */
+    [PORT_CLIENTS] = {"", 0, 6},    /* the server sends its greeting first */
     [PORT_EPMD] = {"\0\2za", 4, 2}, /* PORT2_REQ: "a" is not registered */
     [PORT_HTTP] = {"GET / HTTP/1.1\r\nHost: a\r\n\r\n", 27, 12},
 };
@@ -42,7 +43,7 @@ struct scene {
 	struct clients *clients;
 	struct epmd_serve *epmd;
 	struct http_server *http;
-	bool silent; /* HTTP requests are not answered */
+	bool silent; /* leave HTTP requests pending */
 	int crowd[CROWD];
 	unsigned n_crowd;
 	bool closed;
@@ -81,7 +82,7 @@ static int64_t now_us(void *arg)
 	return (int64_t)(uv_hrtime() / 1000);
 }
 
-/* A port that is free now. */
+/* Set *address to a loopback address with a currently unused port. */
 static void find_port(struct sockaddr_in *address)
 {
 	socklen_t len = sizeof *address;
@@ -120,7 +121,7 @@ static void scene_open(struct scene *s, enum port port)
 	memset(s, 0, sizeof *s);
 	s->port = port;
 	assert_int_equal(uv_loop_init(&s->loop), 0);
-	/* EPMD wants it on all addresses, where somebody may have it. */
+	/* Retry: EPMD binds all addresses, and the port may be in use on another one. */
 	do {
 		find_port(&s->address);
 		st = serve(s);
@@ -150,7 +151,8 @@ static void scene_close(struct scene *s)
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 }
 
-/* Fails when the kernel has no room for it: nobody here would ever make some. */
+/* Connect from the given source address and return the socket. Fails after one second if the listen
+ * backlog is full, since the loop cannot drain it meanwhile. */
 static int connected_from(const struct scene *s, in_addr_t address)
 {
 	const struct sockaddr_in from = {.sin_family = AF_INET,
@@ -171,7 +173,7 @@ static void turn(struct scene *s, unsigned times)
 		uv_run(&s->loop, UV_RUN_NOWAIT);
 }
 
-/* So many more strangers, who say this and then nothing. */
+/* Open n more connections that each send `payload` and then stay idle. */
 static void crowd_in(struct scene *s, in_addr_t from, unsigned n, const char *said)
 {
 	for (; n > 0; n--) {
@@ -185,7 +187,8 @@ static void crowd_in(struct scene *s, in_addr_t from, unsigned n, const char *sa
 	turn(s, 64);
 }
 
-/* Bytes that came, or 0 for the end; -1: neither, for long enough. */
+/* Run the loop until fd is readable, then read up to len bytes. Returns the number read, 0 at EOF,
+ * or -1 on error or timeout. */
 static ssize_t awaited(struct scene *s, int fd, size_t len)
 {
 	struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -199,7 +202,7 @@ static ssize_t awaited(struct scene *s, int fd, size_t len)
 	return -1;
 }
 
-/* Whether somebody who connects now is answered, long before anybody's time runs out. */
+/* Return true if a new connection gets a response well before any server-side timeout expires. */
 static bool is_served(struct scene *s, in_addr_t from)
 {
 	const int fd = connected_from(s, from);
@@ -238,7 +241,8 @@ TEST(silent_strangers_keep_nobody_from_http)
 	crowd_keeps_nobody_out(PORT_HTTP, 300);
 }
 
-/* All places are taken by requests under way; several newcomers then connect before they ask. */
+/* With all slots held by in-flight requests, several new clients connect before any of them sends a
+ * request. All must be served. */
 TEST(newcomers_do_not_displace_each_other)
 {
 	static struct scene s;
@@ -261,7 +265,7 @@ TEST(newcomers_do_not_displace_each_other)
 	scene_close(&s);
 }
 
-/* However many have connected at once, others on the loop have their turn. */
+/* A burst of connections must not starve other work on the event loop. */
 TEST(a_turn_takes_few_of_a_crowd)
 {
 	struct http_server_counts counts;
@@ -288,8 +292,8 @@ static void set_descriptors(rlim_t soft)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
-/* Somebody connects when the process has no descriptor left. The loop goes on turning, and once
- * there are some again, the port serves. */
+/* Check that the loop keeps running when connections arrive and the process has no file descriptors
+ * left, and that the port recovers afterward. */
 static void port_outlives_want(enum port port)
 {
 	static struct scene s;
@@ -318,7 +322,8 @@ TEST(ports_outlive_a_want_of_descriptors)
 		port_outlives_want(port);
 }
 
-/* A frame that is longer than any proof is refused when its length is known. */
+/* Before authentication, a frame longer than any authentication message is rejected as soon as its
+ * length is known. */
 TEST(nothing_long_is_kept_before_the_proof)
 {
 	static const char head[] = {0, 1, 0, 0, 2};
@@ -329,7 +334,7 @@ TEST(nothing_long_is_kept_before_the_proof)
 	scene_open(&s, PORT_CLIENTS);
 	fd = connected_from(&s, HOST);
 	assert_int_equal(send(fd, head, sizeof head, MSG_NOSIGNAL), sizeof head);
-	/* The greeting, why it is refused, the end. */
+	/* Expect the greeting, the rejection message and EOF. */
 	while ((n = awaited(&s, fd, 512)) > 0)
 		;
 	assert_int_equal(n, 0);

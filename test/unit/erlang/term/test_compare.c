@@ -1,7 +1,8 @@
 #include "erlang/term/term.h"
 #include "testing.h"
 
-/* One of each kind, in Erlang's order. */
+/* Fill ret with sample terms of every type, in ascending Erlang term order. Returns their
+ * number. */
 static size_t specimens(struct arena *a, const struct term *ret[32])
 {
 	const struct term_node_id id = {.node = "n@h", .id = 7, .words = {1, 2, 3}, .n_words = 3};

@@ -1,4 +1,5 @@
-/* The external term format, both ways. The bytes were made by a real node. */
+/* Tests for encoding and decoding the Erlang external term format. The test vectors come from a
+ * real Erlang node. */
 #include <stdio.h>
 #include <string.h>
 
@@ -196,7 +197,7 @@ TEST(deep_nesting_is_refused)
 
 TEST(a_closure_passes_through_unchanged)
 {
-	/* erl_eval's fun of one argument, cut down to no variables. */
+	/* An erl_eval fun of arity 1, with its free variables removed. */
 	static const uint8_t bytes[] =
 	    "\x83"
 	    "p\x00\x00\x00\x48\x01"
@@ -226,7 +227,7 @@ TEST(a_closure_passes_through_unchanged)
 	arena_close(&a);
 }
 
-/* A term of random shape. */
+/* Generate a random term, nested at most `depth` levels deep. */
 static const struct term *grow(struct arena *a, struct prng *p, unsigned depth)
 {
 	const struct term_node_id id = {

@@ -1,4 +1,4 @@
-/* JSON as terms and back. */
+/* Tests for conversion between JSON and Erlang terms. */
 #include "erlang/term/term_json.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* An HTTP server on the loopback, its owner and its clients. */
+/* Test fixture: an HTTP server on the loopback interface, with request handlers and client
+ * helpers. */
 #ifndef UNIT_HTTP_IO_HTTP_FIXTURE_H
 #define UNIT_HTTP_IO_HTTP_FIXTURE_H
 
@@ -14,17 +15,18 @@
 #include "testing.h"
 
 enum {
-	COST_US = 900, /* of one request, by the clock of this test */
-	FLOOD = 400,   /* requests in one piece */
+	COST_US = 900, /* fake clock time that each request takes */
+	FLOOD = 400,   /* number of pipelined requests in a flood */
 	TURNS_MAX = 100000,
-	GRACE_US = 1000 * PLACES_GRACE_MS, /* newcomers are left alone for so long */
-	KEPT = 8,                          /* places */
+	GRACE_US = 1000 * PLACES_GRACE_MS, /* eviction grace period of a new connection */
+	KEPT = 8,                          /* connection slots that are protected from eviction */
 	PLACES = KEPT + HTTP_PLACES_LOANED,
 };
 
 static const char get[] = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
 
-/* A server whose requests take time on a clock that nothing else moves. */
+/* An HTTP server with a fake clock, which advances by REQUEST_COST_US per request and otherwise
+ * only when the test changes it. */
 struct scene {
 	uv_loop_t loop;
 	uv_timer_t pulse;
@@ -32,11 +34,11 @@ struct scene {
 	struct sockaddr_in address;
 	int64_t now_us;
 	unsigned answered;
-	unsigned answered_before; /* at the last turn of the pulse */
-	unsigned most;            /* between two turns of the pulse */
+	unsigned answered_before; /* value of requests at the last timer tick */
+	unsigned most;            /* most requests handled between two timer ticks */
 	unsigned gone;
 	unsigned drained;
-	uint64_t asked; /* connection of the last request that was not answered at once */
+	uint64_t asked; /* connection ID of the last request left pending */
 	bool closed;
 };
 
@@ -45,8 +47,9 @@ static inline int64_t now_us(void *arg)
 	return ((struct scene *)arg)->now_us;
 }
 
-/* /a is answered at once; /wait and /stream are left to the test, and keep their places; what
- * else there is, is not found. */
+/* Header callback of the test server. Marks all paths but /a as long-lived, which protects the
+ * connection from eviction, and rejects /none with 404. Later, on_request() responds to /a
+ * immediately and leaves /wait and /stream for the test to finish. */
 static inline void on_head(void *arg, uint64_t connection, const struct http_head *head,
                            struct http_terms *ret)
 {
@@ -82,7 +85,7 @@ static inline void on_gone(void *arg, uint64_t connection)
 
 	assert_int_not_equal(connection, 0);
 	s->gone++;
-	/* It is too late for these. */
+	/* Both calls must be harmless after a disconnect. */
 	http_server_end(s->server, connection);
 	assert_false(http_server_write(s->server, connection, "x", 1));
 }
@@ -109,7 +112,7 @@ static inline void on_pulse(uv_timer_t *timer)
 	s->answered_before = s->answered;
 }
 
-/* A port that is free now. */
+/* Set *address to the loopback address and a currently unused port. Its port must be 0 on entry. */
 static inline void find_port(struct sockaddr_in *address)
 {
 	socklen_t len = sizeof *address;
@@ -158,7 +161,8 @@ static inline void scene_close(struct scene *s)
 	assert_int_equal(uv_loop_close(&s->loop), 0);
 }
 
-/* From this address of this host. */
+/* Connect to the test server from a local IPv4 address, given in host byte order. Returns the
+ * socket, which the caller closes. */
 static inline int connected_from(const struct scene *s, in_addr_t address)
 {
 	const struct sockaddr_in from = {.sin_family = AF_INET,
@@ -182,7 +186,7 @@ static inline void send_times(int fd, unsigned times)
 		assert_int_equal(send(fd, get, sizeof get - 1, MSG_NOSIGNAL), sizeof get - 1);
 }
 
-/* How many answers are here by now. */
+/* Return the number of 200 responses received on fd so far, without consuming them or blocking. */
 static inline int answers(int fd)
 {
 	static char bytes[1 << 18];

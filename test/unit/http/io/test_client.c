@@ -1,5 +1,5 @@
-/* Exchanges with a server that does as it is told: what comes in parts, what breaks, and what must
- * not be sent twice. */
+/* Tests for the HTTP client against a scripted server: partial responses, connection failures and
+ * at-most-once requests. */
 #include "http/io/client.h"
 
 #include <arpa/inet.h>
@@ -16,19 +16,20 @@
 
 enum { CONNECTIONS = 2 };
 
-/* A connection answers its requests in turn with these; NULL: it closes instead. */
+/* A scripted HTTP server. The nth request on each connection gets responses[n]; a NULL entry closes
+ * the connection instead. */
 struct server {
 	int fd;
 	char url[64];
-	pthread_t threads[CONNECTIONS]; /* each takes one after the other */
+	pthread_t threads[CONNECTIONS]; /* each serves one connection at a time */
 	const char *const *answers;
-	atomic_uint requests; /* heads that came */
+	atomic_uint requests; /* number of requests received */
 };
 
 struct scene {
 	uv_loop_t loop;
 	struct http_client *client;
-	char told[4096]; /* the begin of it */
+	char told[4096]; /* log of client callbacks, truncated to fit */
 	unsigned over;
 };
 
@@ -36,7 +37,7 @@ struct scene {
 	"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nMcp-Session-Id: s\r\nContent-Length: " \
 	"2\r\n\r\nhi"
 
-/* Up to the end of a head, which these requests end with. False: the peer left. */
+/* Read a request through the end of its headers. Returns false if the peer disconnected. */
 static bool read_request(int fd)
 {
 	char text[4096] = "";
@@ -99,7 +100,7 @@ static void tell(struct scene *s, const char *text, size_t len)
 {
 	const size_t used = strlen(s->told);
 
-	/* Of a long body a few bytes are enough. */
+	/* Keep only the first bytes of a long body. */
 	(void)snprintf(s->told + used, sizeof s->told - used, "%.*s", len > 64 ? 64 : (int)len,
 	               text);
 }
@@ -183,8 +184,8 @@ TEST(a_response_is_told)
 	assert_int_equal(server.requests, 1);
 }
 
-/* RFC 9110, 9.2.2: what is sent on a connection that was kept may be sent again when that was
- * closed meanwhile. */
+/* A request on a reused connection may be retried if that connection turns out to be closed (RFC
+ * 9110, 9.2.2). This must not happen to at-most-once requests. */
 TEST(what_must_be_sent_once_is_sent_once)
 {
 	static const char *const answers[] = {HELLO, NULL};
@@ -198,7 +199,8 @@ TEST(what_must_be_sent_once_is_sent_once)
 		ask(&s, 1, server.url, false);
 		run_until_over(&s, 1);
 		s.told[0] = '\0';
-		/* The second request of a connection has no answer; that of a new one has. */
+		/* The server drops the second request on a connection, but responds on a new
+		 * connection. */
 		ask(&s, 2, server.url, once);
 		run_until_over(&s, 2);
 		assert_string_equal(s.told, "2: 200 text/plain s\nhi\n2: done\n");
@@ -208,7 +210,8 @@ TEST(what_must_be_sent_once_is_sent_once)
 	}
 }
 
-/* Who shares connections gets no new one for what must be sent once: it breaks instead. */
+/* With connection sharing, an at-most-once request reuses a connection too. If that connection
+ * closes, the request fails without a retry. */
 TEST(what_shares_a_connection_is_sent_once_too)
 {
 	static const char *const answers[] = {HELLO, NULL};

@@ -1,23 +1,23 @@
-/* A balancer before servers that die, refuse or fall silent. All on one loop; what a client gets is
- * awaited, and nothing is timed. */
+/* Tests for the load balancer with backends that exit, reject requests or hang. Everything runs on
+ * one event loop, and the tests wait for responses instead of relying on timing. */
 #include "http_fixture.h"
 
 #include "http/io/proxy.h"
 
 enum {
 	SERVERS = 2,
-	MUCH = 128 << 20, /* more than the system keeps on the way: some 40 MB */
+	MUCH = 128 << 20, /* exceeds the kernel's buffering of about 40 MB */
 };
 
-/* What a server does with a request. */
+/* How a test backend handles a request. */
 enum conduct { ANSWERS, REFUSES, KEEPS, STREAMS };
 
 struct server {
-	struct http_server *http; /* NULL: it died */
+	struct http_server *http; /* NULL after backend_kill() */
 	enum conduct conduct;
 	bool unready;
-	unsigned asked;      /* requests, without checks */
-	uint64_t connection; /* of the last one */
+	unsigned asked;      /* requests received, excluding health checks */
+	uint64_t connection; /* connection ID of the last request */
 	size_t written;
 	bool closed;
 };
@@ -54,7 +54,7 @@ static void check(const struct server *s, uint64_t connection)
 	http_server_answer(s->http, connection, &a);
 }
 
-/* As much as there is room for. */
+/* Write to the response stream until its buffer is full, and end it after STREAM_BYTES. */
 static void write_much(void *arg, uint64_t connection)
 {
 	static const char bytes[16384];
@@ -159,7 +159,8 @@ static int ask(const struct world *w)
 	return fd;
 }
 
-/* All that comes, to its end; returns how much. What it begins with stays in text. */
+/* Read fd until EOF and close it. Stores the first cap - 1 bytes in text, NUL-terminated, and
+ * returns the total number of bytes read. */
 static size_t hear(struct world *w, int fd, char *text, size_t cap)
 {
 	static char bytes[65536];
@@ -180,7 +181,8 @@ static size_t hear(struct world *w, int fd, char *text, size_t cap)
 	return len;
 }
 
-/* The server that has a request; the one after it would have the next. */
+/* Run the loop until a backend has received a request, and return that backend. The next request
+ * would go to the other one. */
 static struct server *asked(struct world *w)
 {
 	while (w->servers[0].asked + w->servers[1].asked == 0)
@@ -265,7 +267,7 @@ TEST(an_answer_comes_no_faster_than_its_client_takes_it)
 	conduct(&w, STREAMS);
 	fd = ask(&w);
 	s = asked(&w);
-	/* Until nothing moves any more but the checks. */
+	/* Run until backpressure stops the stream and only health checks remain active. */
 	do {
 		written = s->written;
 		for (unsigned i = 0; i < 20; i++)

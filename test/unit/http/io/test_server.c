@@ -51,7 +51,8 @@ TEST(what_was_asked_before_the_end_of_the_stream_is_answered)
 	scene_close(&s);
 }
 
-/* All places are taken by peers that each sent this so many times; one more comes and asks. */
+/* Fill all connection slots with clients that each send the text `sent` the given number of times.
+ * Assert that one more client is served by evicting exactly one of them. */
 static void crowd_in(const char *sent, unsigned times)
 {
 	struct http_server_counts counts;
@@ -69,7 +70,7 @@ static void crowd_in(const char *sent, unsigned times)
 			assert_int_equal(send(crowd[i], sent, strlen(sent), MSG_NOSIGNAL),
 			                 strlen(sent));
 	}
-	/* What they sent is read before the next one is let in. */
+	/* Let the server read this input before the next client connects. */
 	for (unsigned i = 0; i < PLACES; i++)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	s.now_us += GRACE_US;
@@ -111,7 +112,7 @@ TEST(peers_that_are_all_being_served_make_room_for_one_more)
 	crowd_in(get, 16);
 }
 
-/* Read what there is; false: the server has closed it. */
+/* Discard pending input on fd. Returns false if the server has closed the connection. */
 static bool is_open(int fd)
 {
 	char bytes[4096];
@@ -163,7 +164,7 @@ TEST(whoever_reads_to_the_end_does_not_wait_for_it)
 	scene_open(&s);
 	fd = connected(&s);
 	assert_int_equal(send(fd, last, sizeof last - 1, MSG_NOSIGNAL), sizeof last - 1);
-	/* The clock of this server stands still: no time limit ends the connection. */
+	/* The fake clock does not advance here, so the EOF cannot be caused by a timeout. */
 	for (unsigned i = 0; i < TURNS_MAX && n != 0; i++) {
 		uv_run(&s.loop, UV_RUN_ONCE);
 		n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
@@ -190,7 +191,7 @@ TEST(a_second_server_on_another_loop_answers_on_the_same_port)
 	send_times(first, 1);
 	turn_until_answered(&other, first, 1);
 	assert_int_equal(s.answered, 0);
-	/* It takes nobody new: the next one waits for the first server. */
+	/* The second server stops accepting, so the next connection goes to the first. */
 	http_server_leave(other.server);
 	second = connected(&s);
 	send_times(second, 1);

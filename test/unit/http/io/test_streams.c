@@ -1,4 +1,5 @@
-/* What the owner of an HTTP server hears and decides while clients are served. */
+/* Tests for the HTTP server's callbacks, backpressure and limits with long-lived requests and
+ * streams. */
 #include "http_fixture.h"
 
 static void send_text(int fd, const char *text)
@@ -6,7 +7,7 @@ static void send_text(int fd, const char *text)
 	assert_int_equal(send(fd, text, strlen(text), MSG_NOSIGNAL), strlen(text));
 }
 
-/* Turn until the counter, which the server's owner moves, is there. */
+/* Run the loop until *counter, which a server callback increments, reaches `wanted`. */
 static void turn_until(struct scene *s, const unsigned *counter, unsigned wanted)
 {
 	for (unsigned i = 0; i < TURNS_MAX && *counter < wanted; i++)
@@ -14,7 +15,8 @@ static void turn_until(struct scene *s, const unsigned *counter, unsigned wanted
 	assert_int_equal(*counter, wanted);
 }
 
-/* What comes next, until it has this in it. */
+/* Run the loop and read from fd until the input contains `wanted`. Fails the test if it never
+ * does. */
 static void expect(struct scene *s, int fd, const char *wanted)
 {
 	char bytes[4096] = "";
@@ -56,7 +58,7 @@ TEST(the_owner_hears_at_once_that_a_client_is_gone)
 		send_text(fd, i % 2 == 0 ? wait : stream);
 		turn_until(&s, &s.answered, i + 1);
 		assert_int_equal(s.gone, i);
-		/* With so much sent ahead nothing more is read. */
+		/* This much pipelined input makes the server stop reading. */
 		if (i / 2 % 2 == 1)
 			assert_int_equal(send(fd, ahead, sizeof ahead, MSG_NOSIGNAL), sizeof ahead);
 		uv_run(&s.loop, UV_RUN_NOWAIT);
@@ -124,7 +126,7 @@ TEST(the_owner_of_a_stream_is_told_to_wait_and_when_there_is_room)
 	fd = connected(&s);
 	send_text(fd, stream);
 	turn_until(&s, &s.answered, 1);
-	/* The system takes some for the client. */
+	/* The kernel's socket buffers absorb the first writes. */
 	while (http_server_write(s.server, s.asked, much, sizeof much) && n++ < TURNS_MAX)
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	assert_in_range(n, 1, TURNS_MAX - 1);
@@ -183,7 +185,7 @@ TEST(streams_keep_their_places_and_leave_some_to_others)
 	send_text(fd, stream);
 	expect(&s, fd, "503 Service Unavailable\r\n");
 	close(fd);
-	/* Whoever comes from the same address displaces his like. */
+	/* New clients from the same address evict only unprotected connections, never streams. */
 	for (unsigned i = KEPT; i < PLACES; i++) {
 		crowd[i] = connected(&s);
 		uv_run(&s.loop, UV_RUN_ONCE);
@@ -217,7 +219,7 @@ TEST(ipv4_and_ipv6_are_served_on_one_port)
 	close(fd);
 	six.sin6_port = s.address.sin_port;
 	fd = socket(AF_INET6, SOCK_STREAM, 0);
-	/* Not every host has IPv6; then IPv4 is served all the same. */
+	/* Not every host has IPv6. IPv4 must work regardless. */
 	if (fd >= 0 && connect(fd, (const struct sockaddr *)&six, sizeof six) == 0) {
 		send_times(fd, 1);
 		turn_until_answered(&s, fd, 1);
@@ -239,7 +241,7 @@ TEST(together_they_hold_no_more_than_there_is_memory_for)
 		fd[i] = connected(&s);
 		send_text(fd[i], stream);
 		turn_until(&s, &s.answered, i + 1);
-		/* A buffer has twice the size of what was needed last. */
+		/* A buffer grows to twice the size last needed. */
 		assert_false(http_server_write(s.server, s.asked, much, sizeof much));
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	}

@@ -1,5 +1,5 @@
-/* Conversations with MCP servers, line by line: what they are told, and what is made of what they
- * say. */
+/* Tests for the MCP client state machine: the messages it sends to a server, and the events it
+ * produces from the server's messages. */
 #include "mcp/client/client.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@ enum { PATIENCE_MS = 1000 };
 struct scene {
 	struct mcp_client *c;
 	int64_t now_ms;
-	struct buf trace; /* since the last look */
+	struct buf trace; /* events since the last drain_trace() */
 };
 
 static void take(struct buf *b, const struct mcp_client_event *e)
@@ -42,7 +42,7 @@ static void take(struct buf *b, const struct mcp_client_event *e)
 	buf_printf(b, "%s%s\n", e->why[0] == '\0' ? "" : " ", e->why);
 }
 
-/* What happened since the last time. */
+/* Return the client's events since the previous call as text, in a static buffer. */
 static const char *done(struct scene *s)
 {
 	static char text[8192];
@@ -77,7 +77,8 @@ static void begin(struct scene *s, bool asks)
 	assert_int_equal(mcp_client_new(&config, s->now_ms, &s->c), ST_OK);
 }
 
-/* With a server that has nothing; the next number is 2. */
+/* Open the fixture and complete the handshake with a server that has no capabilities. The next
+ * request ID is 2. */
 static void begin_ready(struct scene *s)
 {
 	begin(s, true);
@@ -108,7 +109,7 @@ TEST(the_handshake_comes_first_and_then_all_lists_with_all_pages)
 	                              "\"roots\":{\"listChanged\":true}},\"clientInfo\":{\"name\":"
 	                              "\"erlmcp\",\"version\":\"" ERLMCP_VERSION "\"}}}\n");
 	assert_int_equal(ask(&s), 2);
-	assert_string_equal(done(&s), ""); /* it waits */
+	assert_string_equal(done(&s), ""); /* queued until the handshake completes */
 	assert_string_equal(
 	    says(&s, HELLO("2024-11-05", "\"tools\":{},\"prompts\":{}")),
 	    INITIALIZED "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"tools/call\",\"params\":"
@@ -122,7 +123,7 @@ TEST(the_handshake_comes_first_and_then_all_lists_with_all_pages)
 	assert_string_equal(
 	    says(&s, RESULT("4", "\"tools\":[{\"name\":\"b\"}]")),
 	    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"prompts/list\",\"params\":{}}\n");
-	/* It has none, whatever it declared. */
+	/* "Method not found" means an empty list, despite the declared capability. */
 	assert_string_equal(
 	    says(&s, "{\"jsonrpc\":\"2.0\",\"id\":5,\"error\":{\"code\":-32601}}"),
 	    "< lists {\"tools\":[{\"name\":\"a\"},{\"name\":\"b\"}],\"resources\":[],"
@@ -151,7 +152,7 @@ TEST(lists_that_change_are_asked_for_again_but_not_all_the_time)
 	mcp_client_tick(s.c, s.now_ms + MCP_CLIENT_LIST_MS);
 	assert_string_equal(
 	    done(&s), "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"tools/list\",\"params\":{}}\n");
-	/* What it cannot tell now is missing, and not empty. */
+	/* A list that fails to load is omitted rather than reported as empty. */
 	assert_string_equal(says(&s, "{\"jsonrpc\":\"2.0\",\"id\":3,\"error\":{\"code\":-32603}}"),
 	                    "< lists {\"resources\":[],\"resourceTemplates\":[],\"prompts\":[]}\n");
 	end(&s);
@@ -226,7 +227,7 @@ TEST(its_questions_are_answered_under_its_own_ids)
 	assert_non_null(strstr(done(&s), "\"code\":-32601"));
 	json_decref(roots);
 	end(&s);
-	/* One that serves many has nobody to ask. */
+	/* A shared upstream has no single client to relay input requests to. */
 	begin(&s, false);
 	(void)done(&s);
 	(void)says(&s, HELLO("2025-11-25", ""));
@@ -257,7 +258,8 @@ TEST(who_is_late_is_waited_for_no_longer)
 	end(&s);
 }
 
-/* Who is late, and then silent, is of no use; any word shows that he lives. */
+/* A server that stays silent after a request timeout has failed. Any message from it proves that it
+ * is alive. */
 TEST(who_hangs_is_given_up)
 {
 	static const int64_t late_ms = PATIENCE_MS + MCP_CLIENT_PING_MS;
@@ -328,12 +330,13 @@ TEST(what_is_no_server_is_given_up)
 #define NO_VERSION(id) \
 	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"error\":{\"code\":-32022,\"message\":\"no\"}}"
 
-/* With a modern server that has nothing; the next number is 4. */
+/* Open the fixture and complete discovery with an MCP 2026-07-28 server that has no capabilities.
+ * Call 2 is pending, and the next request ID is 4. */
 static void begin_modern(struct scene *s)
 {
 	begin(s, true);
 	(void)done(s);
-	assert_int_equal(ask(s), 2); /* it waits */
+	assert_int_equal(ask(s), 2); /* queued until discovery completes */
 	assert_string_equal(says(s, NO_VERSION("1")),
 	                    "{\"jsonrpc\":\"2.0\",\"id\":3,\"method\":\"server/discover\","
 	                    "\"params\":{\"_meta\":{" META "}}}\n");
@@ -364,7 +367,7 @@ TEST(modern_servers_ask_by_answering)
 	                    "\"requestState\":\"x\"}}\n");
 	assert_string_equal(says(&s, RESULT("5", "\"resultType\":\"complete\",\"a\":1")),
 	                    "< answers 2 {\"a\":1}\n");
-	/* Nobody can answer. */
+	/* No client can respond to the input request. */
 	(void)ask(&s);
 	(void)done(&s);
 	(void)says(&s, RESULT("6", "\"resultType\":\"input_required\","
@@ -372,7 +375,7 @@ TEST(modern_servers_ask_by_answering)
 	mcp_client_answer(s.c, 7, NULL);
 	assert_string_equal(done(&s), "< refuses 6 {\"code\":-32603,\"message\":\"it asks, and "
 	                              "there is no client that could answer\"}\n");
-	/* A question of what was cancelled is none any more. */
+	/* Canceling a call discards its input request. */
 	(void)ask(&s);
 	(void)done(&s);
 	(void)says(&s, RESULT("8", "\"resultType\":\"input_required\","
@@ -399,7 +402,7 @@ TEST(who_keeps_no_session_may_be_a_modern_server_too)
 
 		begin(&s, true);
 		(void)done(&s);
-		(void)ask(&s); /* it waits */
+		(void)ask(&s); /* queued until the handshake completes */
 		mcp_client_has_no_session(s.c);
 		assert_string_equal(says(&s, HELLO("2025-11-25", "")), probe);
 		mcp_client_tick(s.c, s.now_ms + PATIENCE_MS - 1);
@@ -425,13 +428,14 @@ TEST(modern_servers_tell_changes_on_a_request_without_an_end)
 	assert_non_null(strstr(done(&s), "\"requestId\":4"));
 	mcp_client_tick(s.c, s.now_ms);
 	assert_non_null(strstr(done(&s), "\"resourceSubscriptions\":[\"a:b\"]"));
-	/* It broke: later, and what changed meanwhile is looked for. */
+	/* If the subscription is lost, the client resubscribes after a delay and checks for missed
+	 * changes. */
 	mcp_client_lose(s.c, s.now_ms, 5, "why", false);
 	mcp_client_tick(s.c, s.now_ms);
 	assert_string_equal(done(&s), "");
 	mcp_client_tick(s.c, s.now_ms + 5000);
 	assert_non_null(strstr(done(&s), "subscriptions/listen"));
-	/* It cannot. */
+	/* If the server rejects the subscription, the client does not retry. */
 	(void)says(&s, NO_VERSION("6"));
 	mcp_client_tick(s.c, s.now_ms + 20000);
 	assert_null(strstr(done(&s), "subscriptions/listen"));

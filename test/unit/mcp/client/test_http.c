@@ -1,5 +1,5 @@
-/* Conversations with MCP servers over HTTP: which requests are made of what their client says, and
- * what is made of the answers. */
+/* Tests for the MCP client's HTTP transport: how messages become HTTP requests, and how the
+ * responses are handled. */
 #include "mcp/client/http.h"
 
 #include <inttypes.h>
@@ -10,12 +10,12 @@
 
 #include "testing.h"
 
-enum { EVENTS = 1 /* in what a server answers: it is an event stream */ };
+enum { EVENTS = 1 /* makes feed_headers() use text/event-stream */ };
 
 struct scene {
 	struct mcp_http *h;
 	int64_t now_ms;
-	uint64_t exchange; /* the last one that began */
+	uint64_t exchange; /* ID of the most recent HTTP request */
 	struct buf trace;
 };
 
@@ -53,7 +53,7 @@ static void take(struct scene *s, const struct mcp_http_action *a)
 	           (const char *)a->text.at);
 }
 
-/* What happened since the last time. */
+/* Return the transport's actions since the previous call as text, in a static buffer. */
 static const char *done(struct scene *s)
 {
 	static char text[8192];
@@ -95,7 +95,7 @@ static void body(struct scene *s, uint64_t exchange, const char *text)
 	mcp_http_body(s->h, s->now_ms, exchange, text, strlen(text));
 }
 
-/* A whole response. */
+/* Deliver a complete JSON response to the transport, and return the resulting trace. */
 static const char *answer(struct scene *s, uint64_t exchange, unsigned code, const char *text)
 {
 	head(s, exchange, code, 0, "");
@@ -129,7 +129,8 @@ static void begin(struct scene *s, enum mcp_http_kind kind)
 	assert_int_equal(mcp_http_new(&config, s->now_ms, &s->h), ST_OK);
 }
 
-/* Its own stream is asked for then. */
+/* Complete the MCP handshake, and assert that the transport then opens the standalone GET
+ * stream. */
 static void shake_hands(struct scene *s)
 {
 	(void)say(s, HELLO "\n");
@@ -141,7 +142,8 @@ static void shake_hands(struct scene *s)
 	assert_string_equal(answer(s, 2, 202, ""), "3: GET http://a/mcp\n" SESSION);
 }
 
-/* After the handshake, with a session and no stream of its own; the next exchange is 4. */
+/* Open the fixture with an established session and no standalone GET stream. The next HTTP request
+ * ID is 4. */
 static void begin_ready(struct scene *s)
 {
 	begin(s, MCP_HTTP_STREAMABLE);
@@ -166,14 +168,14 @@ TEST(the_handshake_has_an_order_and_the_session_is_named_from_then_on)
 	assert_string_equal(done(&s), "< says " WELCOME "\n");
 	mcp_http_over(s.h, s.now_ms, 1, NULL, true);
 	assert_true(mcp_http_has_session(s.h));
-	/* What comes at once goes one after the other. */
+	/* A message queued behind notifications/initialized waits until that is accepted. */
 	assert_string_equal(say(&s, INITIALIZED "\n" LIST("2") "\n"),
 	                    "2: POST http://a/mcp\n" SESSION INITIALIZED "\n");
 	assert_string_equal(answer(&s, 2, 202, ""), "3: POST http://a/mcp\n" SESSION LIST(
 	                                                "2") "\n"
 	                                                     "4: GET http://a/mcp\n" SESSION);
 	assert_string_equal(answer(&s, 3, 200, RESULT("2")), "< says " RESULT("2") "\n");
-	/* A call of a tool is sent once. */
+	/* A tool call is sent at most once. */
 	assert_string_equal(say(&s, CALL("3") "\n"),
 	                    "5: POST http://a/mcp once\n" SESSION CALL("3") "\n");
 	end(&s);
@@ -195,7 +197,7 @@ TEST(the_rest_of_a_broken_answer_is_asked_for)
 	assert_string_equal(done(&s), "< says " RESULT("2") "\n");
 	mcp_http_over(s.h, s.now_ms, 5, NULL, true);
 	assert_string_equal(wait_ms(&s, 10000), "");
-	/* Who cannot give it has begun the call all the same. */
+	/* Even if the server cannot resume the stream, it has started the call. */
 	(void)say(&s, CALL("3") "\n");
 	head(&s, 6, 200, EVENTS, "");
 	body(&s, 6, "id: c\ndata:\n\n");
@@ -233,7 +235,7 @@ TEST(a_server_that_is_away_for_a_moment_keeps_its_session)
 	assert_string_equal(breaks(&s, 5, false), "");
 	assert_non_null(strstr(wait_ms(&s, 200), "6: POST"));
 	assert_string_equal(answer(&s, 6, 200, RESULT("2")), "< says " RESULT("2") "\n");
-	/* For longer: it is gone, and what it was asked was not done. */
+	/* After a longer outage the transport closes, and reports the call as not executed. */
 	(void)say(&s, CALL("3") "\n");
 	(void)breaks(&s, 7, false);
 	assert_non_null(strstr(wait_ms(&s, MCP_HTTP_HOLD_MS), "8: POST"));
@@ -298,7 +300,7 @@ TEST(refusals_say_why)
 	assert_string_equal(answer(&s, 6, 403, ""),
 	                    "< loses 4 undone HTTP 403: the credentials that its entry has do not "
 	                    "allow this\n");
-	/* Credentials may be too old: once. */
+	/* The credentials may have expired, so a 401 is retried once. */
 	(void)say(&s, LIST("5") "\n");
 	assert_string_equal(answer(&s, 7, 401, ""),
 	                    "< denied\n8: POST http://a/mcp\n" SESSION LIST("5") "\n");
@@ -353,14 +355,14 @@ TEST(older_servers_are_found_and_answer_on_their_stream)
 	mcp_http_over(s.h, s.now_ms, 2, NULL, true);
 	assert_string_equal(done(&s), "< ends its event stream ended, and with it the session\n");
 	end(&s);
-	/* Neither. */
+	/* The server supports neither transport. */
 	begin(&s, MCP_HTTP_ANY);
 	(void)say(&s, HELLO "\n");
 	(void)answer(&s, 1, 404, "Cannot POST /mcp");
 	assert_string_equal(answer(&s, 2, 404, ""),
 	                    "< ends HTTP 404: there is no MCP server at this URL\n");
 	end(&s);
-	/* Messages would go elsewhere, with credentials. */
+	/* An endpoint on another host is rejected, because it would receive the credentials. */
 	begin(&s, MCP_HTTP_EVENTS);
 	assert_string_equal(done(&s), "1: GET http://a/mcp\n");
 	head(&s, 1, 200, EVENTS, "");
@@ -382,7 +384,7 @@ TEST(its_own_stream_goes_on_where_it_broke)
 	assert_string_equal(breaks(&s, 3, true), "");
 	assert_string_equal(wait_ms(&s, 1000),
 	                    "4: GET http://a/mcp\n" SESSION "Last-Event-ID: x\n");
-	/* Each time later, while the server is away. */
+	/* Reconnection backs off while the server is unreachable. */
 	assert_string_equal(breaks(&s, 4, false), "");
 	assert_string_equal(wait_ms(&s, 1000), "");
 	assert_non_null(strstr(wait_ms(&s, 1000), "5: GET"));
@@ -446,7 +448,7 @@ TEST(modern_requests_say_in_their_head_what_they_do)
 
 	begin(&s, MCP_HTTP_ANY);
 	(void)say(&s, HELLO "\n");
-	/* It is no older server. */
+	/* A version error does not trigger the fallback to legacy SSE. */
 	assert_string_equal(answer(&s, 1, 400, no_version),
 	                    "< says {\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"code\":-32022,"
 	                    "\"message\":\"no\"}}\n");
@@ -456,7 +458,7 @@ TEST(modern_requests_say_in_their_head_what_they_do)
 	assert_string_equal(say(&s, CALL_T "\n"),
 	                    "3: POST http://a/mcp once\nMcp-Method: tools/call\nMcp-Name: t\n"
 	                    "Mcp-Param-A: 1\n" CALL_T "\n");
-	/* The end of its exchange is enough. */
+	/* Closing the HTTP request is enough to cancel the call. */
 	assert_string_equal(say(&s, "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
 	                            "\"params\":{\"requestId\":3}}\n"),
 	                    "< drops 3\n");

@@ -1,4 +1,5 @@
-/* Recorders of several nodes as one story: clocks that differ by hours, causes before effects. */
+/* Tests for merging the flight recorders of several nodes into one causally ordered timeline, even
+ * if their clocks differ by hours. */
 #include "cmd/admin/timeline/incident.h"
 
 #include <stdio.h>
@@ -16,7 +17,7 @@ static void add(struct incident *s, const char *name, const char *text)
 	buf_close(&b);
 }
 
-/* "a: leads, b: follows ..." of what is shown. */
+/* Assert the sequence of visible events, each formatted as "<node> <event> ". */
 static void assert_incident(struct incident *s, const char *expected)
 {
 	struct buf b;
@@ -33,8 +34,7 @@ static void assert_incident(struct incident *s, const char *expected)
 	buf_close(&b);
 }
 
-/* b's clock is an hour ahead of a's, by what a's heartbeats measured to within 2 ms; its wall clock
- * is a day behind. */
+/* Clock measurement from a's heartbeats: b's monotonic clock is one hour ahead, to within 2 ms. */
 static const char measured[] =
     "{\"event\":\"clock\",\"boot_us\":1000000,\"wall_ms\":500000000,\"peer\":\"b\","
     "\"offset_us\":3600000000,\"error_us\":2000}\n";
@@ -60,7 +60,8 @@ TEST(clocks_that_differ_by_hours_are_put_on_one)
 	incident_close(&s);
 }
 
-/* By the clocks b was elected 1 ms before a voted for it, and c followed it even earlier. */
+/* According to the timestamps, b was elected 1 ms before a voted for it, and c followed it even
+ * earlier. */
 TEST(a_cause_comes_before_its_effect_whatever_the_clocks_say)
 {
 	struct incident s;
@@ -86,7 +87,7 @@ TEST(a_cause_comes_before_its_effect_whatever_the_clocks_say)
 	assert_int_equal(incident_order(&s), ST_OK);
 	assert_incident(&s, "b vote a vote b leader c leader a leader b state ");
 	for (size_t i = 0; i < s.n_events; i++)
-		assert_false(s.events[i].late); /* all within the errors */
+		assert_false(s.events[i].late); /* all within the error bounds */
 	incident_close(&s);
 }
 
@@ -122,7 +123,7 @@ TEST(without_a_measurement_wall_clocks_are_used_and_said_to_be_uncertain)
 	incident_close(&s);
 }
 
-/* A machine that was booted anew: its clock begins again, and the older part has wall clocks. */
+/* A reboot resets the monotonic clock, so earlier events are placed by wall clock time. */
 TEST(a_restart_of_the_machine_keeps_the_order_of_its_recorder)
 {
 	struct incident s;
@@ -195,7 +196,7 @@ TEST(text_fits_eighty_columns_and_a_page_escapes_what_it_shows)
 	incident_close(&s);
 }
 
-/* Seconds since the record began, on one clock. */
+/* Timestamp fields for an event s seconds into the recording, on a clock shared by all nodes. */
 #define AT(s)     "\"boot_us\":" #s "000000,\"wall_ms\":" #s "000"
 #define SERVES(s) "{\"event\":\"state\"," AT(s) ",\"to\":\"serving\"}\n"
 #define MISSES(s, who)                                                                          \
@@ -256,7 +257,7 @@ static void assert_trouble(struct incident *s, const char *expected)
 	buf_close(&b);
 }
 
-/* c was restarted with another cookie: the others do not answer it, and serve. */
+/* Node c was restarted with a different cookie. Its peers do not respond to it but keep serving. */
 TEST(who_has_asked_nobody_else_does_not_say_that_nobody_served)
 {
 	struct incident s;
@@ -371,7 +372,7 @@ TEST(a_record_that_was_cut_short_does_not_take_the_next_one_with_it)
 	incident_close(&s);
 }
 
-/* `cluster status` numbers members so, too. */
+/* This matches the numbering in `cluster status`. */
 TEST(nodes_are_numbered_by_name)
 {
 	struct incident s;
